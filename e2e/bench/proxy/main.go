@@ -1,6 +1,6 @@
 // Command proxy compares the traffic driver "proxy" with Debian's HAProxy, nginx and Caddy. It measures requests per
 // second and the 99th percentile of the latency, with the same backend on the same cores, one after the other. wrk
-// creates the load over 64 keep-alive connections.
+// creates the load over 64 keep-alive connections. HAProxy is also compared with TLS, HTTP/2, and through relays.
 //
 // It prints a table and writes build/bench-proxy.json. Each value is the median of the rounds.
 package main
@@ -71,7 +71,8 @@ func run(ctx context.Context, o options) (err error) {
 
 // programs maps the programs of the benchmark to their Debian packages.
 var programs = map[string]string{
-	"haproxy": "haproxy", "nginx": "nginx-light", "caddy": "caddy", "wrk": "wrk", "go": "golang",
+	"haproxy": "haproxy", "nginx": "nginx-light", "caddy": "caddy", "wrk": "wrk", "h2load": "nghttp2-client",
+	"go": "golang",
 }
 
 func needPrograms() error {

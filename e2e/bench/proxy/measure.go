@@ -6,14 +6,33 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/instarhq/instar/e2e/bench/report"
 )
 
-// cases are the requested paths.
-var cases = []struct{ name, path string }{{"small", "/small"}, {"64KiB", "/large"}}
+// work is a kind of requests.
+type work struct {
+	name    string
+	url     string // with %s for the address
+	address func(*server) string
+	client  func(ctx context.Context, connections int, d time.Duration, url string) (sample, error)
+}
+
+var cases = []work{
+	{"small", "http://%s/small", func(s *server) string { return s.address }, wrk},
+	{"64KiB", "http://%s/large", func(s *server) string { return s.address }, wrk},
+	{"TLS", "https://%s/small", func(s *server) string { return s.secure }, wrk},
+	{"HTTP/2", "https://%s/small", func(s *server) string { return s.secure }, h2load},
+	{"relayed", "http://%s/small", func(s *server) string { return s.relayed }, wrk},
+}
+
+// among returns the servers that take the work.
+func (w *work) among(servers []*server) []*server {
+	return slices.DeleteFunc(slices.Clone(servers), func(s *server) bool { return w.address(s) == "" })
+}
 
 type key struct{ Case, subject string }
 
@@ -24,19 +43,19 @@ func measureAll(ctx context.Context, o options, servers []*server) ([]report.Row
 	samples := make(map[key][]sample)
 	for round := range o.rounds {
 		for _, c := range cases {
-			for _, s := range servers {
-				got, err := load(ctx, o, "http://"+s.address+c.path)
+			for _, s := range c.among(servers) {
+				got, err := c.load(ctx, o, s)
 				if err != nil {
 					return nil, fmt.Errorf("%s, %s: %w", s.name, c.name, err)
 				}
-				fmt.Fprintf(os.Stderr, "round %d of %d: %-6s %-8s %8.0f/s\n", round+1, o.rounds, c.name, s.name, got.rate)
+				fmt.Fprintf(os.Stderr, "round %d of %d: %-7s %-8s %8.0f/s\n", round+1, o.rounds, c.name, s.name, got.rate)
 				samples[key{c.name, s.name}] = append(samples[key{c.name, s.name}], got)
 			}
 		}
 	}
 	var rows []report.Row
 	for _, c := range cases {
-		for _, s := range servers {
+		for _, s := range c.among(servers) {
 			var rates, tails []float64
 			for _, got := range samples[key{c.name, s.name}] {
 				rates, tails = append(rates, got.rate), append(tails, got.p99)
@@ -49,12 +68,13 @@ func measureAll(ctx context.Context, o options, servers []*server) ([]report.Row
 	return rows, nil
 }
 
-// load runs wrk once, after a warm-up.
-func load(ctx context.Context, o options, url string) (sample, error) {
-	if _, err := wrk(ctx, o.connections, 500*time.Millisecond, url); err != nil {
+// load runs the client once, after a warm-up.
+func (w *work) load(ctx context.Context, o options, s *server) (sample, error) {
+	url := fmt.Sprintf(w.url, w.address(s))
+	if _, err := w.client(ctx, o.connections, 500*time.Millisecond, url); err != nil {
 		return sample{}, err
 	}
-	return wrk(ctx, o.connections, o.duration, url)
+	return w.client(ctx, o.connections, o.duration, url)
 }
 
 var (

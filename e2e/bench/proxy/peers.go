@@ -84,9 +84,10 @@ func startNginxWith(ctx context.Context, dir, name, address, workers, rest strin
 		"-e", filepath.Join(dir, name+"-error.log"))
 }
 
-// startHAProxy starts HAProxy with its default of one thread per core.
+// startHAProxy starts HAProxy with its default of one thread per core. For the relayed case it sends with TLS to
+// itself, which is one hop less than instar's proxy with two relays.
 func startHAProxy(ctx context.Context, dir, backend string) (*server, error) {
-	address, err := node.FreeAddress()
+	free, err := freeAddresses(4)
 	if err != nil {
 		return nil, err
 	}
@@ -99,15 +100,35 @@ func startHAProxy(ctx context.Context, dir, backend string) (*server, error) {
   http-reuse always
   option forwardfor
 frontend in
-  bind %s
+  bind %[1]s
+  bind %[2]s ssl crt %[6]s alpn h2,http/1.1
   default_backend out
 backend out
-  server one %s
-`, address, backend)
+  server one %[5]s
+listen relayed
+  bind %[3]s
+  server far %[4]s ssl verify none
+listen far
+  mode tcp
+  bind %[4]s ssl crt %[6]s
+  server one %[5]s
+`, free[0], free[1], free[2], free[3], backend, bundlePath(dir))
 	if err := os.WriteFile(path, []byte(config), 0o644); err != nil {
 		return nil, err
 	}
-	return startProcess(ctx, dir, "haproxy", address, "haproxy", "-f", path, "-db", "-q")
+	s, err := startProcess(ctx, dir, "haproxy", free[0], "haproxy", "-f", path, "-db", "-q")
+	if err == nil {
+		s.secure, s.relayed = free[1], free[2]
+	}
+	return s, err
+}
+
+func freeAddresses(n int) (free []string, err error) {
+	free = make([]string, n)
+	for i := 0; i < n && err == nil; i++ {
+		free[i], err = node.FreeAddress()
+	}
+	return free, err
 }
 
 // startCaddy starts Caddy without its admin API and without TLS.

@@ -16,12 +16,17 @@ import (
 type server struct {
 	name    string
 	address string
+	secure  string // with TLS and HTTP/2; empty: not measured
+	relayed string // leads to the backend through a hop with TLS; empty: not measured
 	stop    func() error
 }
 
 // startAll starts the backend and the proxies, instar first. If there is an error, it still returns the started
 // servers. Stopping the first also stops the backend.
 func startAll(ctx context.Context, dir string) (servers []*server, err error) {
+	if err := writeIdentities(dir); err != nil {
+		return nil, err
+	}
 	backend, err := startBackend(ctx, dir)
 	if err != nil {
 		return nil, fmt.Errorf("backend: %w", err)
