@@ -27,14 +27,20 @@ func (s ArtifactSet) add(driver string, artifact core.Artifact) {
 	s[driver][artifact.Digest] = artifact
 }
 
-// addRevisions adds the artifacts of a service's revisions. It ignores a number without a revision, such as 0.
-func (s ArtifactSet) addRevisions(r Reader, service string, numbers []int) {
+type driverArtifact struct {
+	driver   string
+	artifact core.Artifact
+}
+
+// artifactsOfRevisions ignores a number without a revision, such as 0.
+func artifactsOfRevisions(r Reader, service string, numbers []int) (list []driverArtifact) {
 	slices.Sort(numbers)
 	for _, number := range slices.Compact(numbers) {
 		if revision, ok := Revisions.Get(r, core.RevisionID(service, number)); ok {
-			s.add(revision.Spec.Compute.Driver, revision.Spec.Artifact)
+			list = append(list, driverArtifact{revision.Spec.Compute.Driver, revision.Spec.Artifact})
 		}
 	}
+	return list
 }
 
 // Digests returns the digests of a driver's artifacts, sorted.
@@ -49,16 +55,44 @@ func (s ArtifactSet) Digests(driver string) []string {
 // Artifacts returns the artifacts that are in use: those of active, desired and warm revisions, of a rollout in
 // progress, of running instances, and of patches that are not complete.
 func Artifacts(r Reader) ArtifactSet {
+	return artifactsOf(r, usedArtifacts)
+}
+
+// The artifacts of each service.
+var (
+	usedArtifacts = DerivePerService(func(r Reader, svc *core.Service) []driverArtifact {
+		return artifactsOfRevisions(r, svc.Name, usedRevisions(r, svc))
+	})
+	rollbackArtifacts = DerivePerService(func(r Reader, svc *core.Service) []driverArtifact {
+		return artifactsOfRevisions(r, svc.Name, append(usedRevisions(r, svc), recentRevisions(r, svc)...))
+	})
+)
+
+// usedRevisions returns currentRevisions, and those of instances.
+func usedRevisions(r Reader, svc *core.Service) []int {
+	revisions := currentRevisions(r, svc)
+	for _, inst := range Instances.By(r, ByService, svc.Name) {
+		revisions = append(revisions, inst.Revision)
+	}
+	return revisions
+}
+
+// currentRevisions returns the desired, active and warm revisions, and those of a rollout in progress.
+func currentRevisions(r Reader, svc *core.Service) []int {
+	revisions := []int{svc.Revision, svc.Active, svc.Previous}
+	if rollout, ok := Rollouts.Get(r, core.RolloutID(svc.Name, svc.Rollouts)); ok && !rollout.Phase.Over() {
+		revisions = append(revisions, rollout.From, rollout.To)
+	}
+	return revisions
+}
+
+// artifactsOf returns those of all services, and of patches.
+func artifactsOf(r Reader, ofService *PerService[[]driverArtifact]) ArtifactSet {
 	used := ArtifactSet{}
-	for name, svc := range Services.All(r) {
-		revisions := []int{svc.Revision, svc.Active, svc.Previous}
-		if rollout, ok := Rollouts.Get(r, core.RolloutID(name, svc.Rollouts)); ok && !rollout.Phase.Over() {
-			revisions = append(revisions, rollout.From, rollout.To)
+	for name := range Services.All(r) {
+		for _, a := range ofService.Of(r, name) {
+			used.add(a.driver, a.artifact)
 		}
-		for _, inst := range Instances.By(r, ByService, name) {
-			revisions = append(revisions, inst.Revision)
-		}
-		used.addRevisions(r, name, revisions)
 	}
 	for driver, artifact := range Replacements(r) {
 		used.add(driver, artifact)
@@ -69,11 +103,7 @@ func Artifacts(r Reader) ArtifactSet {
 // RollbackArtifacts returns the artifacts that are in use, and those that a rollback may need. Their source can have
 // changed or be gone, so the copy on a node may be the only one.
 func RollbackArtifacts(r Reader) ArtifactSet {
-	kept := Artifacts(r)
-	for name, svc := range Services.All(r) {
-		kept.addRevisions(r, name, recentRevisions(r, &svc))
-	}
-	return kept
+	return artifactsOf(r, rollbackArtifacts)
 }
 
 // recentRevisions returns the revisions of a service's last deploys, the last ones that have served, and the one that

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/instarhq/instar/core"
 )
@@ -17,8 +18,9 @@ var cachedKinds = map[core.Kind]bool{core.KindRevision: true, core.KindConfig: t
 
 // valueCache reads values from the store when they are needed, and keeps the most recently used ones in memory.
 type valueCache struct {
-	source  core.Reader
-	damaged func(error) // called if the store has a damaged value
+	source   core.Reader
+	damaged  func(error)   // called if the store has a damaged value
+	failures atomic.Uint64 // values that could not be read
 
 	mu     sync.Mutex
 	most   int // bytes
@@ -46,6 +48,7 @@ func (s *valueCache) get(kind core.Kind, e *entry) any {
 	}
 	stored, err := s.source.Get(context.Background(), kind, e.id, e.seq)
 	if err == nil && stored.Seq != e.seq {
+		s.failures.Add(1)
 		return nil
 	}
 	var read *entry
@@ -53,6 +56,7 @@ func (s *valueCache) get(kind core.Kind, e *entry) any {
 		read, err = decode(kind, e.id, e.seq, stored.Value)
 	}
 	if err != nil {
+		s.failures.Add(1)
 		if core.CodeOf(err) == core.CodeCorrupt {
 			s.damaged(fmt.Errorf("read %s %q: %w", kind, e.id, err))
 		}

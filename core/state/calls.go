@@ -23,20 +23,20 @@ type Calls map[string][]string
 // replaced.
 func CallsOf(r Reader) Calls {
 	calls := Calls{}
-	for name, svc := range Services.All(r) {
-		newest, _ := Rollouts.Get(r, core.RolloutID(name, svc.Rollouts))
-		numbers := []int{svc.Active, svc.Revision, svc.Previous}
-		if !newest.Phase.Over() {
-			numbers = append(numbers, newest.From, newest.To)
-		}
-		slices.Sort(numbers)
-		for _, number := range slices.Compact(numbers) {
-			revision, _ := Revisions.Get(r, core.RevisionID(name, number))
-			calls.Add(name, &revision.Spec)
-		}
+	for name := range Services.All(r) {
+		calls[name] = slices.Clone(derivedNeeds.Of(r, name))
 	}
 	return calls
 }
+
+var derivedNeeds = DerivePerService(func(r Reader, svc *core.Service) []string {
+	calls := Calls{}
+	for _, number := range currentRevisions(r, svc) {
+		revision, _ := Revisions.Get(r, core.RevisionID(svc.Name, number))
+		calls.Add(svc.Name, &revision.Spec)
+	}
+	return calls[svc.Name]
+})
 
 // Add adds a service with the needs of one of its specs.
 func (c Calls) Add(service string, spec *core.Spec) {

@@ -27,12 +27,9 @@ type computed[T any] struct {
 // Of returns the value for the objects of r. Callers share it, and must not change it.
 func (d *Derived[T]) Of(r Reader) T {
 	all := r.objects()
-	tables := make([]*table, len(d.kinds))
-	for i, kind := range d.kinds {
-		if _, written := all.own[kind]; written {
-			return d.build(r) // a transaction changes its own tables in place
-		}
-		tables[i] = all.tables[kind]
+	tables, isFinal := all.tablesOf(d.kinds)
+	if !isFinal {
+		return d.build(r)
 	}
 	if known, ok := all.derived.Load(d); ok {
 		if last := known.(*computed[T]); slices.Equal(last.tables, tables) {
@@ -42,4 +39,16 @@ func (d *Derived[T]) Of(r Reader) T {
 	value := d.build(r)
 	all.derived.Store(d, &computed[T]{tables, value})
 	return value
+}
+
+// tablesOf returns the tables of some kinds; false if a transaction may still change one in place.
+func (o *objects) tablesOf(kinds []core.Kind) ([]*table, bool) {
+	tables := make([]*table, len(kinds))
+	for i, kind := range kinds {
+		if _, written := o.own[kind]; written {
+			return nil, false
+		}
+		tables[i] = o.tables[kind]
+	}
+	return tables, true
 }

@@ -20,10 +20,14 @@ type objects struct {
 	cache  *valueCache            // has the values that entries lack
 
 	derived *sync.Map // the last value of each Derived; shared by all drafts
+	// stamps has a number for each service, which changes with each of its objects. See PerService.
+	stamps     *btree.Map[string, uint64]
+	ownsStamps bool
 }
 
 func newObjects(cache *valueCache) *objects {
 	o := &objects{tables: map[core.Kind]*table{}, drafts: &sync.Mutex{}, cache: cache, derived: &sync.Map{}}
+	o.stamps = btree.NewMap[string, uint64](degree)
 	for kind := range registered {
 		o.tables[kind] = newTable()
 	}
@@ -34,11 +38,12 @@ func newObjects(cache *valueCache) *objects {
 func (o *objects) draft() *objects {
 	return &objects{
 		tables: maps.Clone(o.tables), drafts: o.drafts, own: map[core.Kind]struct{}{}, cache: o.cache, derived: o.derived,
+		stamps: o.stamps,
 	}
 }
 
 // freeze makes a draft read-only.
-func (o *objects) freeze() { o.own = nil }
+func (o *objects) freeze() { o.own, o.ownsStamps = nil, false }
 
 func (o *objects) get(kind core.Kind, id string) *entry {
 	e, _ := o.tables[kind].byID.Get(id)
@@ -53,14 +58,21 @@ func (o *objects) value(kind core.Kind, e *entry) any {
 	return e.value
 }
 
-func (o *objects) put(kind core.Kind, e *entry) { o.writable(kind).put(e) }
+func (o *objects) put(kind core.Kind, e *entry) {
+	if old := o.writable(kind).put(e); old != nil && old.keys.service != e.keys.service {
+		o.stamp(kind, old)
+	}
+	o.stamp(kind, e)
+}
 
 // delete removes an object, and returns it; nil if it does not exist.
 func (o *objects) delete(kind core.Kind, id string) *entry {
 	if o.get(kind, id) == nil {
 		return nil
 	}
-	return o.writable(kind).delete(id)
+	old := o.writable(kind).delete(id)
+	o.stamp(kind, old)
+	return old
 }
 
 // writable returns the table of a kind that only this draft has.
@@ -125,7 +137,8 @@ func (t *table) copy() *table {
 	return c
 }
 
-func (t *table) put(e *entry) {
+// put returns the replaced entry, or nil.
+func (t *table) put(e *entry) *entry {
 	old, replaced := t.byID.Set(e.id, e)
 	for i := range indexes {
 		key := indexes[i].key(e)
@@ -138,6 +151,7 @@ func (t *table) put(e *entry) {
 			t.indexes[i].Set(e)
 		}
 	}
+	return old
 }
 
 func (t *table) delete(id string) *entry {

@@ -21,8 +21,18 @@ type UnwellInstance struct {
 	Status Standing
 }
 
-// ServingOf returns the state of a service's instances.
-func ServingOf(r Reader, svc *core.Service) (out Serving) {
+// ServingOf returns the state of a service's instances. Callers must not change its lists.
+func ServingOf(r Reader, svc *core.Service) Serving {
+	stored, _ := Services.Get(r, svc.Name)
+	if stored.Active != svc.Active || stored.Rollouts != svc.Rollouts || IsFrozen(r) { // then findings count, too
+		return readServing(r, svc)
+	}
+	return derivedServing.Of(r, svc.Name)
+}
+
+var derivedServing = DerivePerService(readServing, derivedStandings.kinds...)
+
+func readServing(r Reader, svc *core.Service) (out Serving) {
 	newest, _ := Rollouts.Get(r, core.RolloutID(svc.Name, svc.Rollouts))
 	revisions, standings := append(newest.ServeToo(), svc.Active), StandingsOf(r)
 	for _, inst := range Instances.By(r, ByService, svc.Name) {

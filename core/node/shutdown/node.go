@@ -177,11 +177,13 @@ func (n *Node) Run(ctx context.Context) error {
 func (n *Node) saveOrder() {
 	view := n.cfg.State.View()
 	next := order{Calls: state.CallsOf(view), Graces: map[string]core.Duration{}}
+	service, number := "", 0
 	for _, inst := range state.Instances.By(view, state.ByNode, n.cfg.Node) {
-		id := core.RevisionID(inst.Service, inst.Revision)
-		if _, known := next.Graces[id]; known {
+		if inst.Service == service && inst.Revision == number {
 			continue
 		}
+		service, number = inst.Service, inst.Revision
+		id := core.RevisionID(service, number)
 		if revision, ok := state.Revisions.Get(view, id); ok {
 			next.Graces[id] = revision.Spec.Grace
 			next.Calls.Add(inst.Service, &revision.Spec)

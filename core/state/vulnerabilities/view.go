@@ -30,9 +30,9 @@ func View(r state.Reader, f Filter, now time.Time) core.Vulnerabilities {
 	for _, s := range state.Advisories.All(r) {
 		out.Sources = append(out.Sources, s)
 	}
-	for name, svc := range state.Services.All(r) {
+	for name := range state.Services.All(r) {
 		if (f.Service == "" || f.Service == name) && (f.Only == nil || f.Only(name)) {
-			out.Artifacts = append(out.Artifacts, b.running(&svc)...)
+			out.Artifacts = append(out.Artifacts, derivedRunning.Of(r, name)...)
 		}
 	}
 	if f.Service == "" && f.Only == nil {
@@ -72,19 +72,19 @@ type place struct {
 
 // running returns the artifacts that a service runs: those of instances that have not ended, and that of the serving
 // revision, which has no instances while the service is scaled to zero.
-func (b *builder) running(svc *core.Service) []core.ArtifactView {
+func running(r state.Reader, svc *core.Service) []core.ArtifactView {
 	instances := map[int][]string{}
 	if svc.Active != 0 && !svc.Deleting {
 		instances[svc.Active] = nil
 	}
-	for id, inst := range state.Instances.By(b, state.ByService, svc.Name) {
-		if status, reported := state.InstanceStatuses.Get(b, id); !reported || !status.Phase.Over() {
+	for id, inst := range state.Instances.By(r, state.ByService, svc.Name) {
+		if status, reported := state.InstanceStatuses.Get(r, id); !reported || !status.Phase.Over() {
 			instances[inst.Revision] = append(instances[inst.Revision], id)
 		}
 	}
 	var out []core.ArtifactView
 	for number, ids := range instances {
-		revision, there := state.Revisions.Get(b, core.RevisionID(svc.Name, number))
+		revision, there := state.Revisions.Get(r, core.RevisionID(svc.Name, number))
 		if !there {
 			continue
 		}
@@ -108,6 +108,8 @@ func (b *builder) running(svc *core.Service) []core.ArtifactView {
 	slices.SortFunc(out, func(a, b core.ArtifactView) int { return cmp.Compare(a.Revisions[0], b.Revisions[0]) })
 	return out
 }
+
+var derivedRunning = state.DerivePerService(running)
 
 // machines returns the installed packages of the nodes' machines, by name.
 func (b *builder) machines() []core.ArtifactView {
