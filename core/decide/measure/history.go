@@ -4,6 +4,7 @@ import (
 	"encoding/gob"
 	"errors"
 	"io"
+	"iter"
 	"slices"
 	"sync"
 	"time"
@@ -85,7 +86,7 @@ func (h *History) PutUsage(about About, after, upTo int64, u Usage) {
 }
 
 // PutTraffic stores the traffic of this node at a point. It has every instance to which the node sends.
-func (h *History) PutTraffic(index int64, sent map[About]Traffic) {
+func (h *History) PutTraffic(index int64, sent iter.Seq2[About, Traffic]) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.since == 0 || index < h.until || index-h.until >= finePoints {

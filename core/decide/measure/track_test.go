@@ -3,6 +3,7 @@ package measure
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"testing"
@@ -103,7 +104,7 @@ func TestMergeAddsUp(t *testing.T) {
 				}
 				latency := random.Float32()
 				low, high = min(low, float64(latency)), max(high, float64(latency))
-				h.PutTraffic(index, map[About]Traffic{{ID: "a"}: {Requests: requests, Latency: latency}})
+				h.PutTraffic(index, maps.All(map[About]Traffic{{ID: "a"}: {Requests: requests, Latency: latency}}))
 				want[index] += float64(requests)
 			}
 			answers[fmt.Sprint("n", n)] = h.Read(q)
@@ -138,7 +139,7 @@ func TestEndsOfWhatIsKnown(t *testing.T) {
 			if lists(index) {
 				sent[a] = Traffic{Requests: 10}
 			}
-			h.PutTraffic(index, sent)
+			h.PutTraffic(index, maps.All(sent))
 		}
 	}
 	always := func(int64) bool { return true }
@@ -188,7 +189,8 @@ func TestSavedHistory(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	h := NewHistory()
 	for index := indexOf(now) - 600; index <= indexOf(now); index++ {
-		h.PutTraffic(index, map[About]Traffic{{ID: "a", Service: "s"}: {Requests: float32(index % 7)}, {ID: "b"}: {}})
+		h.PutTraffic(index,
+			maps.All(map[About]Traffic{{ID: "a", Service: "s"}: {Requests: float32(index % 7)}, {ID: "b"}: {}}))
 		h.PutUsage(About{ID: "a", Service: "s"}, index-1, index, Usage{CPU: 1})
 	}
 	var file bytes.Buffer
@@ -262,7 +264,7 @@ func BenchmarkHistory(b *testing.B) {
 			for n := range abouts {
 				h.PutUsage(abouts[n], index-1, index, Usage{CPU: .5, Memory: 1e8})
 			}
-			h.PutTraffic(index, sent)
+			h.PutTraffic(index, maps.All(sent))
 		}
 		size := 0
 		for _, s := range h.series {
@@ -274,4 +276,18 @@ func BenchmarkHistory(b *testing.B) {
 		b.ReportMetric(float64(size)/(1<<20), "MiB")
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/instances/float64(Keep/Step), "ns/sample")
+}
+
+func TestCountRequests(t *testing.T) {
+	h, end := NewHistory(), indexOf(time.Now())
+	for index := end - 20; index <= end; index++ {
+		h.PutTraffic(index, maps.All(map[About]Traffic{
+			{ID: "a", Service: "web"}: {Requests: 2, Errors: 1}, {ID: "b", Service: "web"}: {Requests: 3},
+			{ID: "c", Service: "web"}: {Requests: unknown, Errors: unknown}, {ID: "d", Service: "quiet"}: {},
+		}))
+	}
+	got := h.CountRequests(timeOf(end-minute), timeOf(end))
+	if !maps.Equal(got, map[string]Requests{"web": {Total: 300, Failed: 60}}) {
+		t.Errorf("a minute has %v", got)
+	}
 }

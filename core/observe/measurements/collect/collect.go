@@ -38,7 +38,7 @@ type Collector struct {
 	history *measure.History
 	answers chan struct{} // one value for each answer to another node that is in progress
 
-	counters  map[counterKey]counter   // from the previous pass; used only by pass
+	counters  map[routeKey][]counter   // from the previous pass; used only by pass
 	latencies map[counterKey]latencies // likewise
 }
 
@@ -48,7 +48,7 @@ const maxAnswers = 4
 // New returns a Collector. From then on it also answers other nodes. Call its Run once.
 func New(cfg Config) *Collector {
 	c := &Collector{
-		cfg: cfg, history: measure.NewHistory(), answers: make(chan struct{}, maxAnswers), counters: map[counterKey]counter{},
+		cfg: cfg, history: measure.NewHistory(), answers: make(chan struct{}, maxAnswers),
 	}
 	if cfg.Mesh != nil {
 		cfg.Mesh.HandleFunc("POST "+path, c.answer)

@@ -95,7 +95,7 @@ func TestCountersThatBeginAgain(t *testing.T) {
 	for seed := range uint64(40) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 3))
-			c.history, c.counters = measure.NewHistory(), map[counterKey]counter{}
+			c.history, c.counters = measure.NewHistory(), nil
 			begin := time.Now().Truncate(measure.Step).Add(-60 * measure.Step)
 			counted, joined := map[string]uint64{}, map[string]bool{}
 			sent := map[int]float64{} // to a, by pass
@@ -132,9 +132,10 @@ func TestCountersThatBeginAgain(t *testing.T) {
 					p.err, failed[n] = sdk.Unavailable(0, "it is restarted"), true
 				}
 				sent[n] = float64(total) / measure.Step.Seconds()
-				for key, last := range c.counters { // a pass takes no time in a test
-					last.at = last.at.Add(-measure.Step)
-					c.counters[key] = last
+				for _, counters := range c.counters { // a pass takes no time in a test
+					for i := range counters {
+						counters[i].at = counters[i].at.Add(-measure.Step)
+					}
 				}
 				c.pass(t.Context(), begin.Add(time.Duration(n)*measure.Step))
 			}

@@ -1,8 +1,11 @@
 package collect
 
 import (
+	"cmp"
 	"context"
 	"math"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -30,10 +33,11 @@ type counterKey struct {
 
 // counter has the counters of an endpoint in a data plane.
 type counter struct {
-	requests, errors uint64
-	inFlight         int
-	latency          sdk.Latency
-	at               time.Time // monotonic
+	instance, address string
+	requests, errors  uint64
+	inFlight          int
+	latency           sdk.Latency
+	at                time.Time // monotonic
 }
 
 // pass reads every route of every traffic target once, and stores the traffic to instances since the last pass.
@@ -41,7 +45,7 @@ func (c *Collector) pass(ctx context.Context, at time.Time) {
 	ctx, cancel := context.WithTimeout(ctx, passTime)
 	defer cancel()
 	view := c.cfg.State.View()
-	read := map[routeKey]map[counterKey]counter{} // without routes that could not be read
+	read := map[routeKey][]counter{} // without routes that could not be read
 	var mu sync.Mutex
 	var group sync.WaitGroup
 	carried := map[routeKey]bool{}
@@ -77,8 +81,8 @@ func (c *Collector) pass(ctx context.Context, at time.Time) {
 	}
 }
 
-// observe reads the counters of a route; false if they are unknown now.
-func (c *Collector) observe(ctx context.Context, key routeKey) (map[counterKey]counter, bool) {
+// observe reads the counters of a route, sorted by endpoint; false if they are unknown now.
+func (c *Collector) observe(ctx context.Context, key routeKey) ([]counter, bool) {
 	driver, err := c.cfg.Drivers.Traffic(key.driver, key.target)
 	if err != nil {
 		return nil, false
@@ -90,23 +94,31 @@ func (c *Collector) observe(ctx context.Context, key routeKey) (map[counterKey]c
 	if err != nil {
 		return nil, false
 	}
-	now := time.Now()
-	counters := map[counterKey]counter{}
-	add := func(endpoints []sdk.EndpointObservation) {
-		for i := range endpoints {
-			e := &endpoints[i]
-			at := counterKey{key, e.ID, e.Address}
-			sum := counters[at] // an endpoint can be in one pool and drain from another
-			counters[at] = counter{
-				sum.requests + e.Requests, sum.errors + e.Errors, sum.inFlight + e.InFlight, slower(sum.latency, e.Latency), now,
-			}
-		}
-	}
+	now, endpoints := time.Now(), slices.Clip(seen.Draining)
 	for i := range seen.Pools {
-		add(seen.Pools[i].Endpoints)
+		endpoints = append(endpoints, seen.Pools[i].Endpoints...)
 	}
-	add(seen.Draining)
-	return counters, true
+	counters := make([]counter, len(endpoints))
+	for i := range endpoints {
+		e := &endpoints[i]
+		counters[i] = counter{e.ID, e.Address, e.Requests, e.Errors, e.InFlight, e.Latency, now}
+	}
+	slices.SortFunc(counters, byEndpoint)
+	sums := counters[:0]
+	for _, next := range counters {
+		if len(sums) == 0 || byEndpoint(sums[len(sums)-1], next) != 0 {
+			sums = append(sums, next)
+			continue
+		}
+		sum := &sums[len(sums)-1] // an endpoint can be in one pool and drain from another
+		sum.requests, sum.errors = sum.requests+next.requests, sum.errors+next.errors
+		sum.inFlight, sum.latency = sum.inFlight+next.inFlight, slower(sum.latency, next.latency)
+	}
+	return sums, true
+}
+
+func byEndpoint(a, b counter) int {
+	return cmp.Or(strings.Compare(a.instance, b.instance), strings.Compare(a.address, b.address))
 }
 
 func slower(a, b sdk.Latency) sdk.Latency {
@@ -118,33 +130,46 @@ func slower(a, b sdk.Latency) sdk.Latency {
 
 // noteTraffic stores the result of a pass in the history.
 func (c *Collector) noteTraffic(
-	view *state.View, index int64, carried map[routeKey]bool, read map[routeKey]map[counterKey]counter,
+	view *state.View, index int64, carried map[routeKey]bool, read map[routeKey][]counter,
 ) {
-	next := make(map[counterKey]counter, len(c.counters))
-	sent := map[string]measure.Traffic{}
+	size := 0
 	for _, counters := range read {
-		for key, now := range counters {
-			next[key] = now
-			before, known := c.counters[key]
-			add(sent, key.instance, between(before, now, known))
+		size += len(counters)
+	}
+	sent := make(map[string]measure.Traffic, size)
+	for key, counters := range read {
+		earlier := c.counters[key]
+		for _, now := range counters {
+			var before counter
+			i, known := slices.BinarySearchFunc(earlier, now, byEndpoint)
+			if known {
+				before = earlier[i]
+			}
+			add(sent, now.instance, between(before, now, known))
 		}
 	}
-	for key, before := range c.counters {
-		if _, ok := read[key.routeKey]; ok || !carried[key.routeKey] {
+	unknown := float32(math.NaN())
+	for key, earlier := range c.counters {
+		if _, ok := read[key]; ok || !carried[key] {
 			continue
 		}
-		next[key] = before // whether the endpoint gets requests is unknown
-		unknown := float32(math.NaN())
-		add(sent, key.instance, measure.Traffic{Requests: unknown, Errors: unknown, InFlight: unknown, Latency: unknown})
-	}
-	c.counters = next
-	rows := make(map[measure.About]measure.Traffic, len(sent))
-	for id, row := range sent {
-		if what, ok := about(view, id); ok {
-			rows[what] = row
+		read[key] = earlier // whether the endpoints get requests is unknown
+		for i := range earlier {
+			add(sent, earlier[i].instance,
+				measure.Traffic{Requests: unknown, Errors: unknown, InFlight: unknown, Latency: unknown})
 		}
 	}
-	c.history.PutTraffic(index, rows)
+	c.counters = read
+	c.history.PutTraffic(index, func(yield func(measure.About, measure.Traffic) bool) {
+		for _, counters := range read { // in this order, lookups in the state are close to each other
+			for i := range counters {
+				id := counters[i].instance
+				if what, ok := about(view, id); ok && !yield(what, sent[id]) {
+					return
+				}
+			}
+		}
+	})
 }
 
 // between returns the traffic of an endpoint between two passes. After a reset, and for a new endpoint, it is unknown,
