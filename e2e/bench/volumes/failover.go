@@ -41,7 +41,16 @@ func measureFailover(ctx context.Context, system string, o options) (f failover,
 		err = db.fill(ctx, o.scale)
 	}
 	for round := 0; round < o.rounds && err == nil; round++ {
-		err = f.compare(ctx, db, o.load)
+		turns := []func(context.Context, *database, time.Duration) error{f.runWithout, f.runWith}
+		if round%2 == 1 { // the database becomes slower with time, which must not count for one side
+			slices.Reverse(turns)
+		}
+		if err = turns[0](ctx, db, o.load); err == nil {
+			err = turns[1](ctx, db, o.load)
+		}
+	}
+	if err == nil {
+		err = db.declare(ctx, withCopies)
 	}
 	if err == nil {
 		err = f.cutPower(ctx, db, o.load/2)
@@ -52,15 +61,18 @@ func measureFailover(ctx context.Context, system string, o options) (f failover,
 	return f, err
 }
 
-func (f *failover) compare(ctx context.Context, db *database, length time.Duration) error {
-	err := db.declare(ctx, "")
-	if err != nil {
+func (f *failover) runWithout(ctx context.Context, db *database, length time.Duration) error {
+	if err := db.declare(ctx, ""); err != nil {
 		return err
 	}
 	without, err := db.throughput(ctx, length)
-	if err == nil {
-		err = db.declare(ctx, withCopies)
-	}
+	f.without = append(f.without, without)
+	fmt.Fprintf(os.Stderr, "%s: %.0f transactions a second without copies\n", db.system, without)
+	return err
+}
+
+func (f *failover) runWith(ctx context.Context, db *database, length time.Duration) error {
+	err := db.declare(ctx, withCopies)
 	if err == nil {
 		err = db.awaitCopy(ctx)
 	}
@@ -69,8 +81,8 @@ func (f *failover) compare(ctx context.Context, db *database, length time.Durati
 	}
 	defer f.watchAge(ctx, db)()
 	with, err := db.throughput(ctx, length)
-	f.without, f.with = append(f.without, without), append(f.with, with)
-	fmt.Fprintf(os.Stderr, "%s: %.0f transactions a second without copies, %.0f with\n", db.system, without, with)
+	f.with = append(f.with, with)
+	fmt.Fprintf(os.Stderr, "%s: %.0f transactions a second with copies\n", db.system, with)
 	return err
 }
 

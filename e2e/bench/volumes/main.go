@@ -56,7 +56,7 @@ func main() {
 	flag.StringVar(&o.copies, "copies", "btrfs,ext4", "the file systems for copies and a failover")
 	flag.DurationVar(&o.load, "load", 30*time.Second, "the length of each measurement of the throughput")
 	flag.IntVar(&o.scale, "scale", 68, "the size of the database, in units of 15 MiB")
-	flag.IntVar(&o.rounds, "rounds", 3, "snapshots of each kind, and turns with and without copies; the medians count")
+	flag.IntVar(&o.rounds, "rounds", 4, "snapshots of each kind, and turns with and without copies; the medians count")
 	flag.BoolVar(&o.move, "move", true, "also move the volume")
 	flag.BoolVar(&o.check, "check", true, "also restore a snapshot, and check the database with pg_amcheck")
 	flag.StringVar(&o.images, "images", "/var/tmp", "a folder on a disk for the loop files")
