@@ -85,8 +85,8 @@ func (r *Relay) report(c call) (out Report) {
 	return out
 }
 
-// listReached returns the outlets whose state is known, by id: those that have changed after a cursor, or all. r.mu must
-// be held.
+// listReached returns the outlets whose state is known, by id: those that have changed after a cursor, or all. r.mu
+// must be held.
 func (r *Relay) listReached(cursor string) (list []Reached, isPart bool) {
 	for id, made := range r.unreported {
 		if time.Since(made) > dialTimeout {
