@@ -5,9 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"net/http/httputil"
 	"time"
 
 	"github.com/instarhq/instar/core/platform/btrfs"
@@ -140,27 +138,16 @@ func (h *holder) pullVolume(ctx context.Context, asked *request, whole string, n
 	return err
 }
 
-// receive reads a stream of btrfs. It comes in chunks, so that one without its end is an error.
+// receive reads a stream of btrfs. One without its end is an error.
 func (h *holder) receive(ctx context.Context, conn net.Conn, slots volumedir.Slots) error {
 	defer func() { _ = conn.Close() }()
-	stream := &checkedReader{Reader: httputil.NewChunkedReader(conn)}
-	err := btrfs.Receive(ctx, stream, string(slots))
+	s := readStream(conn)
+	err := btrfs.Receive(ctx, s.unpacked, string(slots))
 	switch {
-	case stream.end != nil && !errors.Is(stream.end, io.EOF):
-		return fmt.Errorf("the stream from node %s has broken: %w", h.replica.Source, stream.end)
+	case s.broken() != nil:
+		return fmt.Errorf("the stream from node %s has broken: %w", h.replica.Source, s.broken())
 	case err != nil:
 		h.failures++
 	}
 	return err
-}
-
-// checkedReader remembers how a stream has ended.
-type checkedReader struct {
-	io.Reader
-	end error
-}
-
-func (r *checkedReader) Read(buffer []byte) (n int, err error) {
-	n, r.end = r.Reader.Read(buffer)
-	return n, r.end
 }

@@ -1,12 +1,11 @@
 package replica
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
-	"net/http/httputil"
 	"regexp"
 	"slices"
 	"sync"
@@ -156,12 +155,6 @@ func (c *capture) send(ctx context.Context, conn net.Conn, slots volumedir.Slots
 		parent = slots.Path(c.parent)
 	}
 	return transfer.LimitSilence(ctx, conn, func(ctx context.Context, conn net.Conn) error {
-		buffer := bufio.NewWriterSize(conn, burst)
-		stream := httputil.NewChunkedWriter(buffer)
-		err := btrfs.Send(ctx, stream, slots.Path(c.round), parent)
-		if err != nil {
-			return err
-		}
-		return errors.Join(stream.Close(), buffer.Flush())
+		return writeStream(conn, func(w io.Writer) error { return btrfs.Send(ctx, w, slots.Path(c.round), parent) })
 	})
 }
