@@ -1,12 +1,10 @@
 package plane
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"os"
-	"syscall"
 
 	"github.com/instarhq/instar/plugins/traffic/relay/plan"
 )
@@ -35,40 +33,6 @@ func newOutlet(e plan.Endpoint, wanted netip.AddrPort) (*outlet, error) {
 		return nil, fmt.Errorf("reserve a port of %s: %w", localHost, err)
 	}
 	return &outlet{endpoint: e, address: address, reserved: reserved}, nil
-}
-
-// reserve binds a socket that does not listen, so that connections to the port are refused. SO_REUSEADDR lets a
-// listener bind the same port.
-func reserve(wanted netip.AddrPort) (*os.File, netip.AddrPort, error) {
-	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return nil, wanted, err
-	}
-	reserved := os.NewFile(uintptr(fd), "port")
-	err = syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1)
-	if err == nil {
-		err = syscall.Bind(fd, &syscall.SockaddrInet4{Addr: localHost.As4(), Port: int(wanted.Port())})
-	}
-	if err != nil {
-		return nil, wanted, errors.Join(err, reserved.Close())
-	}
-	address, err := boundTo(fd)
-	if err != nil {
-		return nil, wanted, errors.Join(err, reserved.Close())
-	}
-	return reserved, address, nil
-}
-
-func boundTo(fd int) (netip.AddrPort, error) {
-	name, err := syscall.Getsockname(fd)
-	if err != nil {
-		return netip.AddrPort{}, err
-	}
-	v4, ok := name.(*syscall.SockaddrInet4)
-	if !ok {
-		return netip.AddrPort{}, fmt.Errorf("the socket has an address of the type %T", name)
-	}
-	return netip.AddrPortFrom(netip.AddrFrom4(v4.Addr), uint16(v4.Port)), nil //nolint:gosec // ports have 16 bits
 }
 
 // open starts to listen, and calls serve with the listener.
