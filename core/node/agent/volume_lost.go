@@ -22,10 +22,12 @@ func (a *Agent) checkVolumeData(ctx context.Context, view *state.View, vol *core
 	if err := a.moveVolume(view, vol); err != nil {
 		return sdk.NotFound("%w", err)
 	}
+	// Another instance may create the directory meanwhile, and then its marker. So they are read in the reverse order.
+	wasCreated := dir.WasCreated(vol)
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if !dir.WasCreated(vol) && !vol.Restored && vol.Former == nil {
+	if !wasCreated && !vol.Restored && vol.Former == nil {
 		if older, err := a.isOlderThanNode(ctx, view, vol); err != nil || !older {
 			return err
 		}
