@@ -24,7 +24,8 @@ const (
 //	8  limits of tokens on reading, paused tasks, and what guards data and rights: LevelGuards
 //	9  machines that shut down: LevelShutdown
 //	10 snapshots of frozen programs, and moves of volumes: LevelResilience
-const Level = LevelResilience
+//	11 data that is set aside, and purposes of volume snapshots: LevelKeeping
+const Level = LevelKeeping
 
 // LevelRolling is the level that rolling rollouts came with.
 const LevelRolling = 2
@@ -54,6 +55,9 @@ const LevelShutdown = 9
 
 // LevelResilience is the level that came with snapshots of frozen programs, and with volumes that move.
 const LevelResilience = 10
+
+// LevelKeeping is the level at which every node sets aside data that may be the last or the newest (I15).
+const LevelKeeping = 11
 
 // ClusterObject is the id of the only Cluster object.
 const ClusterObject = "cluster"
