@@ -142,6 +142,8 @@ type Applied struct {
 	Revision int `json:"revision,omitempty"`
 	// Note explains in a sentence why nothing had to change; empty if something had to.
 	Note string `json:"note,omitempty"`
+	// Warnings say what the change does to data and to access, unless Plan does.
+	Warnings []string `json:"warnings,omitempty"`
 	// Restore is the restore of volumes that belongs to a rollback; nil: the data does not change.
 	Restore *VolumeRestore `json:"restore,omitempty"`
 	// Restores fill the volumes of a copy of an environment.

@@ -27,6 +27,8 @@ type Instance struct {
 	// Run is the TaskRunID of the task that runs in the instance; empty: it serves. An instance with a task belongs to
 	// no pool, and does not count as one of its service. With Desired drain it has ended, and is kept for its output.
 	Run string `json:"run,omitempty"`
+	// AllVolumes is that of its TaskRun. Since level 11.
+	AllVolumes bool `json:"all_volumes,omitempty"`
 	// Waits: the node prepares what the instance needs, but does not start it yet, because others must end first. The
 	// leader ends that; Started is when it did. Since level 5.
 	Waits   bool      `json:"waits,omitempty"`
@@ -35,6 +37,10 @@ type Instance struct {
 	// volumes are copied. Since level 8.
 	Interrupted bool `json:"interrupted,omitempty"`
 }
+
+// RunsBeside reports whether it is a task that may run at the same time as the instances of its service. Then it lacks
+// the volumes that only one instance may use.
+func (i *Instance) RunsBeside() bool { return i.Run != "" && !i.AllVolumes }
 
 // Begun returns when the instance's time to become healthy began.
 func (i *Instance) Begun() time.Time {

@@ -35,6 +35,8 @@ type Node struct {
 	Scans bool `json:"scans,omitempty"`
 	// VolumeProblems are about the sources of volumes of running instances, sorted by volume.
 	VolumeProblems []VolumeProblem `json:"volume_problems,omitempty"`
+	// VolumeDir is the directory with the volumes that instar manages; empty: unknown. Since level 11.
+	VolumeDir string `json:"volume_dir,omitempty"`
 	// Transfers: the node has rsync, so it can send and receive volumes. Since level 10.
 	Transfers bool `json:"transfers,omitempty"`
 	// Shutdown is set from the time when the machine begins to shut down until instard starts again. Since level 9.

@@ -36,6 +36,15 @@ type DrainView struct {
 	Done  bool        `json:"done"`            // the node is drained, and has no instances
 	// Addresses are the floating addresses that an empty node still holds. Done waits a few seconds for their move.
 	Addresses []string `json:"addresses,omitempty"`
+	// Volumes cannot leave the node. The drain is not Done while there are any, unless it may interrupt services.
+	Volumes []DrainVolume `json:"volumes,omitempty"`
+}
+
+// DrainVolume is a volume that stays on a drained node.
+type DrainVolume struct {
+	Service string `json:"service"`
+	Name    string `json:"name"`
+	Reason  string `json:"reason"` // why it cannot move
 }
 
 // DrainLeft has the instances of a service on a draining node.

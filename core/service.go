@@ -294,8 +294,11 @@ type RolloutSpec struct {
 	MaxSurge       Bound `json:"max_surge,omitempty"`
 	MaxUnavailable Bound `json:"max_unavailable,omitempty"`
 	// Hold is only for recreate: the time for which requests wait until the new instances serve, default 1m. After that
-	// the old revision starts again, and requests wait for it, too.
+	// the old revision starts again, unless StartDeadline is set, and requests wait for it, too.
 	Hold Duration `json:"hold,omitempty"`
+	// StartDeadline is only for recreate: the time in which the new instances must become healthy after the old ones have
+	// ended. 0: Hold, or ProgressDeadline for a service without routes. Since level 11.
+	StartDeadline Duration `json:"start_deadline,omitempty"`
 	// Canary is only for canary: the steps in which both revisions serve, with increasing weights.
 	Canary []CanaryStep `json:"canary,omitempty"`
 	// Sticky is only for canary: a client that the new revision has served stays there, and is remembered for so long.

@@ -100,6 +100,10 @@ type TaskRun struct {
 
 	// Terminal: the run is an interactive session. Its input and output are not stored.
 	Terminal bool `json:"terminal,omitempty"`
+	// AllVolumes: the session has all volumes of its service, which starts no instance meanwhile. Since level 11.
+	AllVolumes bool `json:"all_volumes,omitempty"`
+	// Warnings name the volumes that it lacks. Only the answer to the request for the run has them.
+	Warnings []string `json:"warnings,omitempty"`
 
 	Command []string     `json:"command,omitempty"` // empty: the command of the instances
 	Timeout Duration     `json:"timeout"`

@@ -151,6 +151,8 @@ type VolumeView struct {
 
 	SnapshotBy   SnapshotWay     `json:"snapshot_by,omitempty"`   // how the next snapshot is taken; empty: it has none
 	LastSnapshot *VolumeSnapshot `json:"last_snapshot,omitempty"` // the newest saved one that has the volume
+	// Directory is where its node has the data; empty: unknown.
+	Directory string `json:"directory,omitempty"`
 	// SharedWith are the other services that declare it.
 	SharedWith []string `json:"shared_with,omitempty"`
 	// Move is the newest move of the volume; nil: none.
