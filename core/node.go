@@ -68,8 +68,10 @@ type Target struct {
 	// NodeAddress is the IP address at which the instances of a compute target reach their node, or none. Empty: they
 	// share its loopback interface.
 	NodeAddress string `json:"node_address,omitempty"`
-	// Unsupported has the features that a traffic target lacks.
+	// Unsupported has the features that the target lacks.
 	Unsupported Unsupported `json:"unsupported,omitzero"`
+	// Unmounted has the ids of running instances that have not mounted their volumes, with spaces between them.
+	Unmounted string `json:"unmounted,omitempty"`
 }
 
 // CarriesRoutes reports whether routes of services can use a target. instard runs the drivers relay and keepalived for
@@ -78,10 +80,13 @@ func (t *Target) CarriesRoutes() bool {
 	return t.Kind == DriverTraffic && t.Driver != "relay" && t.Driver != "keepalived"
 }
 
-// Unsupported has, for each feature that a traffic target lacks, the reason and the solution. Empty: the feature works.
+// Unsupported has, for each feature that a target lacks, the reason and the solution. Empty: the feature works.
 type Unsupported struct {
 	Split  string `json:"split,omitempty"`  // weights and previews
 	Counts string `json:"counts,omitempty"` // of requests and errors
+	Freeze string `json:"freeze,omitempty"` // of instances, for volume snapshots, copies and fencing
+	Scan   string `json:"scan,omitempty"`   // of artifacts
+	Locks  string `json:"locks,omitempty"`  // on files of shared volumes
 }
 
 // Unlimited has, for each resource that a target cannot limit, the reason and the solution. Empty: limits are enforced.

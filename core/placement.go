@@ -38,6 +38,8 @@ type DrainView struct {
 	Addresses []string `json:"addresses,omitempty"`
 	// Volumes cannot leave the node. The drain is not Done while there are any, unless it may interrupt services.
 	Volumes []DrainVolume `json:"volumes,omitempty"`
+	// Keeps describes other data that stays on the node: copies of volumes, and volume snapshots.
+	Keeps []string `json:"keeps,omitempty"`
 }
 
 // DrainVolume is a volume that stays on a drained node.
