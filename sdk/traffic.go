@@ -124,6 +124,9 @@ type Observation struct {
 	// Draining has the endpoints that were removed from the route and still have requests in flight. An endpoint that is
 	// neither here nor in Pools has none.
 	Draining []EndpointObservation
+	// Unserved counts the requests, or TCP connections, that the data plane has failed without counting them at an
+	// endpoint, for example because the route has none. It may start again at 0.
+	Unserved uint64
 }
 
 // PoolObservation is the state of one pool in the data plane.

@@ -218,7 +218,7 @@ func observationToWire(o sdk.Observation) *driverv1.ObserveResponse {
 				Endpoints: each(p.Endpoints, endpointToWire),
 			}
 		}),
-		Draining: each(o.Draining, endpointToWire),
+		Draining: each(o.Draining, endpointToWire), Unserved: o.Unserved,
 	}
 	if o.Drift != nil {
 		w.Drift = &driverv1.RouteDrift{Changes: o.Drift.Changes, Since: timeToWire(o.Drift.Since)}
@@ -235,7 +235,7 @@ func observationFromWire(w *driverv1.ObserveResponse) sdk.Observation {
 				Endpoints: each(p.GetEndpoints(), endpointFromWire),
 			}
 		}),
-		Draining: each(w.GetDraining(), endpointFromWire),
+		Draining: each(w.GetDraining(), endpointFromWire), Unserved: w.GetUnserved(),
 	}
 	if d := w.GetDrift(); d != nil {
 		o.Drift = &sdk.Drift{Changes: d.GetChanges(), Since: timeFromWire(d.GetSince())}

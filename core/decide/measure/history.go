@@ -63,10 +63,10 @@ func NewHistory() *History {
 }
 
 func (h *History) of(about *About) *series {
-	s := h.series[about.ID]
+	s := h.series[about.key()]
 	if s == nil {
 		s = &series{About: *about}
-		h.series[about.ID] = s
+		h.series[about.key()] = s
 	}
 	s.About = *about
 	return s
@@ -94,6 +94,10 @@ func (h *History) PutTraffic(index int64, sent iter.Seq2[About, Traffic]) {
 	}
 	h.until = index
 	for about, row := range sent {
+		isKept := about.ID != "" || row.Requests > 0
+		if !isKept && h.series[about.key()] == nil {
+			continue // most services never have unserved requests
+		}
 		s := h.of(&about)
 		if s.Traffic == nil {
 			s.Traffic = &track{Columns: 4}
@@ -126,7 +130,7 @@ func (h *History) Forget(now time.Time) {
 	}
 	slices.SortFunc(ended, func(a, b *series) int { return int(a.last() - b.last()) })
 	for _, s := range ended[:len(ended)-maxSeries] {
-		delete(h.series, s.About.ID)
+		delete(h.series, s.About.key())
 	}
 }
 
@@ -177,7 +181,7 @@ func (h *History) Load(r io.Reader, now time.Time) error {
 		if !s.Usage.isValid(2) || !s.Traffic.isValid(4) {
 			return errStale
 		}
-		all[s.About.ID] = s
+		all[s.About.key()] = s
 	}
 	latencies := map[revisionKey]*track{}
 	if err := decoder.Decode(&latencies); err != nil && !errors.Is(err, io.EOF) { // older versions have none

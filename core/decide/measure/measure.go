@@ -38,6 +38,8 @@ type Instance struct {
 // Load is the load of some services.
 type Load struct {
 	Instances []Instance
+	// Unserved has the requests that failed without reaching an instance, oldest first, for the services that had any.
+	Unserved map[string][]Rate
 	// Missing are the nodes that did not answer, with the reason. The load of their instances, and the traffic that they
 	// send, is missing or incomplete in Instances.
 	Missing map[string]string

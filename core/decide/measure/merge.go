@@ -16,7 +16,7 @@ func Merge(q Query, answers map[string][]Part) []Instance {
 		// in a fixed order, so that floating-point sums are always the same
 		for _, part := range answers[node] {
 			if part.ID == "" {
-				continue // of a revision: see MergeLatencies
+				continue // see MergeLatencies and MergeUnserved
 			}
 			byID[part.ID] = append(byID[part.ID], part)
 		}

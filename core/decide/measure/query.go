@@ -91,6 +91,9 @@ func (h *History) Read(q Query) []Part {
 			continue
 		}
 		part := Part{About: s.About, Usage: s.Usage.span(&q), Traffic: s.Traffic.span(&q)}
+		if part.ID == "" && !part.Traffic.hasRequests() {
+			continue
+		}
 		if part.Traffic != nil {
 			part.Traffic.Before, part.Traffic.After = s.Traffic.First <= h.since, s.Traffic.Last >= h.until
 		}

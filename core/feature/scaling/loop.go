@@ -157,7 +157,7 @@ func (c *Controller) load(ctx context.Context, services map[string]*service, at 
 				"services", len(names), "error", err)
 		}
 		for _, name := range names {
-			services[name].loaded = &loaded{missing: load.Missing, err: err}
+			services[name].loaded = &loaded{unserved: load.Unserved[name], missing: load.Missing, err: err}
 		}
 		for i := range load.Instances {
 			if s := services[load.Instances[i].Service]; s != nil && since(s).Equal(from) {

@@ -28,6 +28,7 @@ type service struct {
 // loaded has the measurements of a service from all nodes.
 type loaded struct {
 	instances []*measure.Instance
+	unserved  []measure.Rate
 	missing   map[string]string
 	err       error
 }
@@ -125,7 +126,7 @@ func (t *turn) population(s *service, scaling *core.Scaling) *scale.Population {
 		for _, inst := range s.loaded.instances {
 			points[inst.ID] = inst
 		}
-		p.Gaps = t.gaps(s.loaded.missing)
+		p.Gaps = append(t.gaps(s.loaded.missing), unservedGaps(s.loaded.unserved)...)
 	}
 	for id, inst := range state.Instances.By(t.view, state.ByService, s.name) {
 		status, _ := state.InstanceStatuses.Get(t.view, id)
@@ -175,6 +176,16 @@ func (t *turn) gaps(missing map[string]string) []scale.Gap {
 		gaps = append(gaps, gap)
 	}
 	return gaps
+}
+
+// unservedGaps returns the period in which requests reached no instance. The load of the instances was too low then.
+func unservedGaps(rates []measure.Rate) []scale.Gap {
+	for _, rate := range slices.Backward(rates) {
+		if rate.PerSecond > 0 {
+			return []scale.Gap{{Until: rate.At.Add(scale.Tick - measure.Step), Reason: "requests reached no instance"}}
+		}
+	}
+	return nil
 }
 
 // canaryServing says when a rollout's canary had a part of the traffic. After a switch the new revision has all of it.

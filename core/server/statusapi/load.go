@@ -94,9 +94,21 @@ func (h Load) load(ctx context.Context, service string) (core.Load, error) {
 		if total := sums[name]; total != nil {
 			of.Instances, of.Figures = total.instances, total.Figures
 		}
+		if rates := measured.Unserved[name]; len(rates) > 0 {
+			of.Figures = withUnserved(of.Figures, rates[len(rates)-1])
+		}
 		out.Services = append(out.Services, of)
 	}
 	return out, nil
+}
+
+// withUnserved adds the requests that reached no instance to the figures of a service.
+func withUnserved(f core.Figures, rate measure.Rate) core.Figures {
+	total := sum{Figures: f}
+	if rate.PerSecond > 0 { // else unknown figures stay unknown
+		total.add(&core.Figures{Requests: &rate.PerSecond, Errors: &rate.PerSecond})
+	}
+	return total.Figures
 }
 
 // latest returns the last value of each kind.

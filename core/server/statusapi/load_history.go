@@ -27,8 +27,14 @@ var storedFigures = []struct {
 }{
 	{"sum(instar_instance_cpu_cores%[1]s)", func(f *core.Figures, v *float64) { f.CPU = v }},
 	{"sum(instar_instance_memory_bytes%[1]s)", func(f *core.Figures, v *float64) { f.Memory = v }},
-	{"sum(instar_instance_requests_per_second%[1]s)", func(f *core.Figures, v *float64) { f.Requests = v }},
-	{"sum(instar_instance_errors_per_second%[1]s)", func(f *core.Figures, v *float64) { f.Errors = v }},
+	{
+		"sum(instar_instance_requests_per_second%[1]s or instar_service_unserved_per_second%[1]s)",
+		func(f *core.Figures, v *float64) { f.Requests = v },
+	},
+	{
+		"sum(instar_instance_errors_per_second%[1]s or instar_service_unserved_per_second%[1]s)",
+		func(f *core.Figures, v *float64) { f.Errors = v },
+	},
 	{"sum(instar_instance_requests_in_flight%[1]s)", func(f *core.Figures, v *float64) { f.InFlight = v }},
 	{
 		"sum(instar_instance_latency_p99_seconds%[1]s * instar_instance_requests_per_second%[1]s)" +
@@ -85,11 +91,17 @@ func (h Load) readNodes(ctx context.Context, out *core.LoadHistory) (map[time.Ti
 			sums[at], figures[at] = total, total.Figures
 		}
 	}
+
+	for _, rate := range measured.Unserved[out.Service] {
+		if at := rate.At.UTC(); rate.PerSecond > 0 && !at.After(complete) {
+			figures[at] = withUnserved(figures[at], rate)
+		}
+	}
 	return figures, nil
 }
 
 // readTargets returns the highest figures of each step from the metrics targets, so that a peak stays visible.
-// It sets Step.
+// It sets Step and Missing.
 func (h Load) readTargets(ctx context.Context, out *core.LoadHistory) (map[time.Time]core.Figures, error) {
 	window := out.To.Sub(out.From)
 	step := (window / maxStoredPoints).Truncate(time.Minute) + time.Minute
@@ -103,6 +115,9 @@ func (h Load) readTargets(ctx context.Context, out *core.LoadHistory) (map[time.
 		})
 		if err != nil {
 			return nil, err
+		}
+		if answer.Status == core.MetricsPartial {
+			out.Missing = map[string]string{answer.Node: answer.Target + " has only a part of the samples"}
 		}
 		for _, series := range answer.Series {
 			for _, sample := range series.Samples {

@@ -195,6 +195,13 @@ func (d *Driver) observeRoute(
 		return err
 	}
 	o.Listening, o.Generation = p.isListening(ctx, route.Spec.Listen), generationOf(entries)
+
+	unserved, err := p.ask(ctx, "show table "+layout.UnservedTable+" key "+route.Name)
+	if err != nil {
+		return err
+	}
+	o.Unserved = socket.NamedCounts(unserved[0])[route.Name]
+
 	weights := layout.Weights(route, entries)
 	for _, pool := range route.Spec.Pools {
 		at := route.BackendIndex(pool.Revision)

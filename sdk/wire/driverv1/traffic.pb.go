@@ -942,7 +942,10 @@ type ObserveResponse struct {
 	Draining []*EndpointObservation `protobuf:"bytes,6,rep,name=draining,proto3" json:"draining,omitempty"`
 	// Changes that others have made since this generation was applied, and that the driver has reverted. Absent if
 	// there are none.
-	Drift         *RouteDrift `protobuf:"bytes,7,opt,name=drift,proto3" json:"drift,omitempty"`
+	Drift *RouteDrift `protobuf:"bytes,7,opt,name=drift,proto3" json:"drift,omitempty"`
+	// The number of requests, or TCP connections, that the data plane has failed without counting them at an endpoint,
+	// for example because the route has none. It may start again at 0.
+	Unserved      uint64 `protobuf:"varint,8,opt,name=unserved,proto3" json:"unserved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1024,6 +1027,13 @@ func (x *ObserveResponse) GetDrift() *RouteDrift {
 		return x.Drift
 	}
 	return nil
+}
+
+func (x *ObserveResponse) GetUnserved() uint64 {
+	if x != nil {
+		return x.Unserved
+	}
+	return 0
 }
 
 // RouteDrift has the changes that others have made to a route in the data plane.
@@ -1720,7 +1730,7 @@ const file_instar_driver_v1_traffic_proto_rawDesc = "" +
 	"\x05route\x18\x01 \x01(\v2\x17.instar.driver.v1.RouteR\x05route\"\x0f\n" +
 	"\rApplyResponse\"&\n" +
 	"\x0eObserveRequest\x12\x14\n" +
-	"\x05route\x18\x01 \x01(\tR\x05route\"\xa9\x02\n" +
+	"\x05route\x18\x01 \x01(\tR\x05route\"\xc5\x02\n" +
 	"\x0fObserveResponse\x12\x14\n" +
 	"\x05route\x18\x01 \x01(\tR\x05route\x12\x1e\n" +
 	"\n" +
@@ -1730,7 +1740,8 @@ const file_instar_driver_v1_traffic_proto_rawDesc = "" +
 	"\x04held\x18\x04 \x01(\x03R\x04held\x127\n" +
 	"\x05pools\x18\x05 \x03(\v2!.instar.driver.v1.PoolObservationR\x05pools\x12A\n" +
 	"\bdraining\x18\x06 \x03(\v2%.instar.driver.v1.EndpointObservationR\bdraining\x122\n" +
-	"\x05drift\x18\a \x01(\v2\x1c.instar.driver.v1.RouteDriftR\x05drift\"X\n" +
+	"\x05drift\x18\a \x01(\v2\x1c.instar.driver.v1.RouteDriftR\x05drift\x12\x1a\n" +
+	"\bunserved\x18\b \x01(\x04R\bunserved\"X\n" +
 	"\n" +
 	"RouteDrift\x12\x18\n" +
 	"\achanges\x18\x01 \x03(\tR\achanges\x120\n" +

@@ -211,3 +211,23 @@ func TestUsageOfSamples(t *testing.T) {
 		})
 	}
 }
+
+func TestUnservedRequestsCountForTheService(t *testing.T) {
+	c, p := newCollector(t)
+	begin := time.Now().Truncate(measure.Step).Add(-time.Minute)
+	for n, count := range []uint64{0, 0, 360, 360} {
+		p.seen["one"] = sdk.Observation{Route: "one", Unserved: count}
+		c.pass(t.Context(), begin.Add(time.Duration(n)*measure.Step))
+	}
+
+	load, err := c.Load(t.Context(), nil, begin, time.Now())
+	if err != nil || len(load.Instances) > 0 {
+		t.Fatalf("%+v, %v; want no instances", load, err)
+	}
+	if rates := load.Unserved["shop"]; len(rates) != 2 || rates[0].PerSecond <= 0 || rates[1].PerSecond != 0 {
+		t.Errorf("the rates are %v, want one with requests and one without", rates)
+	}
+	if sum := c.history.CountRequests(begin, time.Now())["shop"]; sum.Failed == 0 || sum.Failed != sum.Total {
+		t.Errorf("the status gets %+v, want only failures", sum)
+	}
+}

@@ -70,7 +70,7 @@ func (c *Collector) load(ctx context.Context, q measure.Query) (measure.Load, er
 	if err := ctx.Err(); err != nil {
 		return measure.Load{}, err
 	}
-	out.Instances = measure.Merge(q, answers)
+	out.Instances, out.Unserved = measure.Merge(q, answers), measure.MergeUnserved(q, answers)
 	if q.Latencies {
 		out.Latencies = measure.MergeLatencies(q, answers)
 	}

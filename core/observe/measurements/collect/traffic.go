@@ -31,7 +31,8 @@ type counterKey struct {
 	instance, address string
 }
 
-// counter has the counters of an endpoint in a data plane.
+// counter has the counters of an endpoint in a data plane. That without an instance has the unserved requests of the
+// route.
 type counter struct {
 	instance, address string
 	requests, errors  uint64
@@ -48,7 +49,7 @@ func (c *Collector) pass(ctx context.Context, at time.Time) {
 	read := map[routeKey][]counter{} // without routes that could not be read
 	var mu sync.Mutex
 	var group sync.WaitGroup
-	carried := map[routeKey]bool{}
+	carried := map[routeKey]string{} // their services
 	for _, t := range c.cfg.Drivers.Targets() {
 		if !t.CarriesRoutes() || !c.isOurs(view, &t) {
 			// requests through a relay were already counted at the sending node
@@ -69,7 +70,7 @@ func (c *Collector) pass(ctx context.Context, at time.Time) {
 		for _, route := range state.Routes.All(view) {
 			if !route.IsChallenge() && route.Spec.IsCarriedBy(t.Driver, t.Name) {
 				key := routeKey{t.Driver, t.Name, route.DataPlaneID()}
-				carried[key] = true
+				carried[key] = route.Service
 				routes <- key
 			}
 		}
@@ -98,7 +99,8 @@ func (c *Collector) observe(ctx context.Context, key routeKey) ([]counter, bool)
 	for i := range seen.Pools {
 		endpoints = append(endpoints, seen.Pools[i].Endpoints...)
 	}
-	counters := make([]counter, len(endpoints))
+	counters := make([]counter, len(endpoints)+1)
+	counters[len(endpoints)] = counter{requests: seen.Unserved, errors: seen.Unserved, at: now}
 	for i := range endpoints {
 		e := &endpoints[i]
 		counters[i] = counter{e.ID, e.Address, e.Requests, e.Errors, e.InFlight, e.Latency, now}
@@ -130,13 +132,14 @@ func slower(a, b sdk.Latency) sdk.Latency {
 
 // noteTraffic stores the result of a pass in the history.
 func (c *Collector) noteTraffic(
-	view *state.View, index int64, carried map[routeKey]bool, read map[routeKey][]counter,
+	view *state.View, index int64, carried map[routeKey]string, read map[routeKey][]counter,
 ) {
 	size := 0
 	for _, counters := range read {
 		size += len(counters)
 	}
 	sent := make(map[string]measure.Traffic, size)
+	unserved := map[string]measure.Traffic{} // by service
 	for key, counters := range read {
 		earlier := c.counters[key]
 		for _, now := range counters {
@@ -145,12 +148,16 @@ func (c *Collector) noteTraffic(
 			if known {
 				before = earlier[i]
 			}
-			add(sent, now.instance, between(before, now, known))
+			if row := between(before, now, known); now.instance != "" {
+				add(sent, now.instance, row)
+			} else if !math.IsNaN(float64(row.Requests)) {
+				add(unserved, carried[key], row)
+			}
 		}
 	}
 	unknown := float32(math.NaN())
 	for key, earlier := range c.counters {
-		if _, ok := read[key]; ok || !carried[key] {
+		if _, ok := read[key]; ok || carried[key] == "" {
 			continue
 		}
 		read[key] = earlier // whether the endpoints get requests is unknown
@@ -161,6 +168,11 @@ func (c *Collector) noteTraffic(
 	}
 	c.counters = read
 	c.history.PutTraffic(index, func(yield func(measure.About, measure.Traffic) bool) {
+		for service, row := range unserved {
+			if !yield(measure.About{Service: service}, row) {
+				return
+			}
+		}
 		for _, counters := range read { // in this order, lookups in the state are close to each other
 			for i := range counters {
 				id := counters[i].instance

@@ -59,7 +59,10 @@ func (e *Exporter) store(ctx context.Context, view *state.View, now time.Time) {
 	if err != nil {
 		return
 	}
+
+	dropPartialTraffic(view, &load)
 	series, last := e.stored.next(load.Instances, func(id string) bool { return isGone(view, id) })
+	series = append(series, unservedSeries(&load)...)
 	if len(series) > 0 && e.write(ctx, series) != nil {
 		return // everything is repeated later, which drivers allow
 	}

@@ -65,6 +65,7 @@ func (w *writer) writeMaintenance(r *Route) {
 func (w *writer) writeBasicAuth(r *Route) {
 	auth := r.Spec.Filters.BasicAuth
 	if !r.HasUsers {
+		w.countUnserved("")
 		w.refuse(503, "Authentication is not available right now.", "if TRUE")
 		return
 	}

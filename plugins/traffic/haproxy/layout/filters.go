@@ -68,6 +68,7 @@ func (w *writer) writeGate(r *Route) {
 		w.line("    stick-table type ipv6 size 100k expire %dms store gpc0,gpc0_rate(%dms)", 2*per, per)
 	}
 	w.writeFilters(r)
+	w.countUnserved("")
 }
 
 func (w *writer) rule(format string, args ...any) { w.line("    http-request "+format, args...) }

@@ -169,6 +169,7 @@ func (w *writer) writeHTTPRules(name string, f frontend) {
 	rule("set-var(txn.instar_draw) rand(%d),add(%d) unless { var(txn.instar_to) -m found } || { var(txn.instar_draw) "+
 		"-m found }", parts, parts)
 	rule("set-var(txn.instar_to) var(txn.instar_route),concat(/,txn.instar_draw),map_beg(%s) %s", file, open)
+	w.countUnserved(open)
 	rule("return status 503 content-type text/plain string \"No instance.\\n\" %s", open)
 }
 
@@ -196,5 +197,7 @@ func (w *writer) writeTCPRules(name, route string) {
 	rule("set-var(txn.instar_to) str(%s-next) if { stopping }", name)
 	rule("set-var(txn.instar_draw) rand(%d),add(%d) %s", parts, parts, open)
 	rule("set-var(txn.instar_to) str(%s/),concat(,txn.instar_draw),map_beg(%s) %s", route, file, open)
+	rule("track-sc2 str(%s) table %s %s", route, UnservedTable, open)
+	rule("sc-inc-gpc0(2) %s", open)
 	rule("reject %s", open)
 }

@@ -197,6 +197,7 @@ func (w *writer) writeHead() {
 		w.writeTiming()
 	}
 	w.writeGRPCTable()
+	w.writeUnservedTable()
 }
 
 // poolDefaults is the name of the defaults section with the rules that all HTTP backends share.

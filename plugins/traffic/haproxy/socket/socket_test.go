@@ -77,7 +77,7 @@ func TestTables(t *testing.T) {
 	if err != nil || len(servers) != 2 {
 		t.Fatalf("%+v, %v", servers, err)
 	}
-	if s := servers[0]; s.Up() || !s.Draining() || s.Sessions != 1 || s.Total != 7 || s.Errors != 2 || s.Check != "L7OK" {
+	if s := servers[0]; s.Up() || !s.Draining() || s.Sessions != 1 || s.Total != 7 || s.Errors != 9 || s.Check != "L7OK" {
 		t.Errorf("%+v", s)
 	}
 	if s := servers[1]; !s.Up() || s.Errors != 7 || s.Address != "[::1]:80" {

@@ -17,7 +17,7 @@ type Server struct {
 	Check         string // such as "L7OK", "L4CON"; "INI" before the first
 	Sessions      int    // under way
 	Total         uint64 // begun
-	Errors        uint64 // 5xx answers, or for TCP connections that failed
+	Errors        uint64 // 5xx answers, and connections or answers that failed
 }
 
 // Up reports whether the server gets requests, or would get them if it did not drain.
@@ -63,10 +63,9 @@ func Servers(text string) ([]Server, error) {
 		s := Server{
 			Backend: cell(proxyName), Name: cell(serverName), Address: cell(address),
 			Status: cell(status), Check: strings.TrimPrefix(cell(checkStatus), "* "),
-			Sessions: int(number(current)), Total: number(total), Errors: number(answers5xx),
-		}
-		if cell(mode) == "tcp" {
-			s.Errors = number(connectErrors) + number(answerErrors)
+			Sessions: int(number(current)), Total: number(total),
+			// HAProxy's own 502, 503 and 504 are not among the answers of a server.
+			Errors: number(answers5xx) + number(connectErrors) + number(answerErrors),
 		}
 		servers = append(servers, s)
 	}
@@ -87,11 +86,10 @@ const (
 	answers5xx
 	checkStatus
 	address
-	mode
 )
 
 var columns = []string{
-	"pxname", "svname", "scur", "stot", "status", "econ", "eresp", "hrsp_5xx", "check_status", "addr", "mode",
+	"pxname", "svname", "scur", "stot", "status", "econ", "eresp", "hrsp_5xx", "check_status", "addr",
 }
 
 // fields splits a line of comma-separated values. Values with a comma or a quote are in quotes.

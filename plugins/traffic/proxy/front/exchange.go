@@ -147,6 +147,9 @@ func (x *exchange) reach(ctx context.Context, r *route.Route, ask route.ClaimOpt
 func (x *exchange) connect(ctx context.Context, r *route.Route, ask route.ClaimOptions, once bool) error {
 	for {
 		if err := r.Claim(&x.flight, ask); err != nil {
+			if route.IsUnserved(err) {
+				r.CountUnserved()
+			}
 			return err
 		}
 		http2 := x.http2 || x.flight.HTTP2
@@ -159,6 +162,7 @@ func (x *exchange) connect(ctx context.Context, r *route.Route, ask route.ClaimO
 				ask.Now = time.Now()
 				if upstream.LocalFailure(err) {
 					x.flight.Unreached("")
+					r.CountUnserved()
 					return err
 				}
 				x.unreached(err)

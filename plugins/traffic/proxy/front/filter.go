@@ -27,6 +27,9 @@ func (x *exchange) runFilter(r *route.Route, f *filter.Filter, from *peer, req *
 	if a == nil {
 		return nil
 	}
+	if a.Cause != nil {
+		r.CountUnserved()
+	}
 	if a.Cause != nil && x.server.filterLogged.isDue() {
 		x.server.logger.Warn("the route refuses requests", "route", r.ID, "error", a.Cause)
 	}

@@ -16,6 +16,11 @@ var (
 	ErrClientGone  = errors.New("the client disconnected while its request was held")
 )
 
+// IsUnserved reports whether a claim's error fails a request that no endpoint has counted.
+func IsUnserved(err error) bool {
+	return errors.Is(err, ErrNoEndpoint) || errors.Is(err, ErrHeld) || errors.Is(err, ErrLate)
+}
+
 // NextRevision stands for the revision that has a preview, whatever its number is.
 const NextRevision = -1
 

@@ -39,6 +39,7 @@ type Route struct {
 	hold       *hold
 	waiting    waitQueue
 	gone       bool
+	unserved   uint64
 }
 
 // New makes a route without pools.
@@ -187,7 +188,7 @@ func (r *Route) Options() *Options {
 func (r *Route) Observe(now time.Time) sdk.Observation {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	o := sdk.Observation{Route: r.ID, Generation: r.generation}
+	o := sdk.Observation{Route: r.ID, Generation: r.generation, Unserved: r.unserved}
 	if r.hold != nil {
 		o.Held = len(r.hold.waiting)
 	}
@@ -202,6 +203,13 @@ func (r *Route) Observe(now time.Time) sdk.Observation {
 		o.Draining = append(o.Draining, e.observe(now))
 	}
 	return o
+}
+
+// CountUnserved counts a request that has failed without an endpoint.
+func (r *Route) CountUnserved() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.unserved++
 }
 
 // CountLatencies returns the answers of each endpoint, by the time that they took.
