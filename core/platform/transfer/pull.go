@@ -174,9 +174,19 @@ func (p *puller) copyList(ctx context.Context, list *fileList) error {
 	if _, err := list.file.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
+
 	// --force lets a file replace a directory.
-	return p.runRsync(ctx, list.file, list.option, "--ignore-times", "--force", "--from0", "--files-from=-")
+	options := []string{list.option, "--ignore-times", "--force", "--from0", "--files-from=-"}
+	if rsync(ctx, trustSender, "--version").Run() == nil { // since 3.2.5, and in some patched older versions
+		options = append(options, trustSender)
+	}
+	return p.runRsync(ctx, list.file, options...)
 }
+
+// trustSender stops rsync from matching each received name against the list. It reads the list as patterns, so it
+// rejects some names, and needs quadratic time. That check protects nothing here, because the list comes from the
+// source, too. rsync still refuses "..", and replaces a link in the path of a file instead of following it.
+const trustSender = "--trust-sender"
 
 // ask sends a request, and returns the last answer. changed gets the others, and may be nil.
 func (p *puller) ask(ctx context.Context, request []byte, changed func(answer) error) (answer, error) {

@@ -9,8 +9,7 @@ import (
 	"io"
 	"net"
 	"os"
-
-	"golang.org/x/sys/unix"
+	"path/filepath"
 
 	"github.com/instarhq/instar/core/platform/volumedir"
 )
@@ -88,22 +87,37 @@ munge symlinks = no
 refuse options = copy-links copy-unsafe-links copy-dirlinks
 `
 
-func serveRsync(ctx context.Context, conn net.Conn, dir string) error {
-	fd, err := unix.MemfdCreate("rsyncd.conf", unix.MFD_CLOEXEC)
-	if err != nil {
-		return fmt.Errorf("create the configuration of rsync: %w", err)
-	}
-	config := os.NewFile(uintptr(fd), "rsyncd.conf")
-	defer func() { _ = config.Close() }() // in memory
+// writeConfig writes the configuration of the daemon into a new file in dir, and returns its path. rsync 3.5 opens only
+// a file that has a name.
+func writeConfig(dir string) (string, error) {
 	rights := "use chroot = no\n"
 	if os.Geteuid() == 0 {
 		rights = "use chroot = yes\nuid = 0\ngid = 0\n" // the default user is nobody
 	}
-	if _, err := config.WriteString(daemonConfig + rights); err != nil {
-		return err
+
+	file, err := os.CreateTemp(dir, "instar-rsyncd-*.conf")
+	if err != nil {
+		return "", err
 	}
-	cmd := rsync(ctx, "--server", "--daemon", "--config=/proc/self/fd/3", ".")
-	cmd.Dir, cmd.ExtraFiles = dir, []*os.File{config}
+	_, err = file.WriteString(daemonConfig + rights)
+	if err := errors.Join(err, file.Close()); err != nil {
+		return "", errors.Join(err, os.Remove(file.Name()))
+	}
+	return filepath.Abs(file.Name())
+}
+
+func serveRsync(ctx context.Context, conn net.Conn, dir string) error {
+	config, err := writeConfig(os.TempDir())
+	if err != nil { // a volume must be able to leave a disk that is full or read-only
+		config, err = writeConfig("/dev/shm")
+	}
+	if err != nil {
+		return fmt.Errorf("write the configuration of rsync to %s or /dev/shm: %w", os.TempDir(), err)
+	}
+	defer func() { _ = os.Remove(config) }()
+
+	cmd := rsync(ctx, "--server", "--daemon", "--config="+config, ".")
+	cmd.Dir = dir
 	err = runConnected(cmd, conn, func(socket *os.File) { cmd.Stdin, cmd.Stdout = socket, socket })
 	if isIncomplete(err) { // the target decides whether that is a failure
 		return nil

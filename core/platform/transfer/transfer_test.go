@@ -196,6 +196,53 @@ func TestServeRefusesToWriteAndToFollowLinks(t *testing.T) {
 	}
 }
 
+func TestPullCopiesNamesThatLookLikePatterns(t *testing.T) {
+	p := newPair(t)
+	source := volumedirtest.Tree{T: t, Dir: p.from}
+	for _, name := range []string{`C:\docs\[draft] report.txt`, `a\*b`, `[x]\/y?\`, "**", "- a", "; b", "a\nb"} {
+		source.Write(name, name)
+	}
+	p.pullExactly(t, volumedir.Mark{})
+}
+
+func TestPullWritesOnlyIntoTheTarget(t *testing.T) {
+	p := newPair(t)
+	outside := volumedirtest.Tree{T: t, Dir: filepath.Join(filepath.Dir(p.to), "outside")}
+	outside.Write("file", "untouched")
+
+	for _, name := range []string{"../outside/file", outside.Path("file"), "link/file", "last"} {
+		(&volumedirtest.Tree{T: t, Dir: p.from}).Write(strings.TrimLeft(name, "./"), "from the source")
+		must(t, os.RemoveAll(p.to))
+		must(t, os.Mkdir(p.to, 0o700))
+		must(t, os.Symlink(outside.Dir, filepath.Join(p.to, "link")))
+		must(t, os.Symlink(outside.Path("file"), filepath.Join(p.to, "last")))
+
+		pulled := transfer.PullListed(t.Context(), p.dial, p.to, name)
+		if got, err := os.ReadFile(outside.Path("file")); string(got) != "untouched" {
+			t.Fatalf("%s: the file outside has %q (%v); the pull: %v", name, got, err, pulled)
+		}
+	}
+}
+
+func TestServeWithoutTemporaryDirectory(t *testing.T) {
+	p := newPair(t)
+	(&volumedirtest.Tree{T: t, Dir: p.from}).Write("file", "content")
+	t.Setenv("TMPDIR", filepath.Join(p.from, "missing"))
+	p.pullExactly(t, volumedir.Mark{})
+}
+
+func TestTry(t *testing.T) {
+	need.Program(t, "rsync")
+	must(t, transfer.Try(t.Context()))
+
+	dir := t.TempDir()
+	t.Setenv("PATH", dir)
+	must(t, os.WriteFile(filepath.Join(dir, "rsync"), []byte("#!/bin/sh\necho rsync version 9.0.0\n"), 0o700))
+	if transfer.Try(t.Context()) == nil {
+		t.Error("an rsync that copies nothing has passed")
+	}
+}
+
 func TestCheck(t *testing.T) {
 	need.Program(t, "rsync")
 	must(t, transfer.Check())
