@@ -39,6 +39,10 @@ type Node struct {
 	VolumeDir string `json:"volume_dir,omitempty"`
 	// Transfers: the node has rsync, so it can send and receive volumes. Since level 10.
 	Transfers bool `json:"transfers,omitempty"`
+	// Restic is the version of that program, or "none"; ResticStores are the kinds of stores that it can use, such as
+	// "s3". Both are empty if that is unknown.
+	Restic       string   `json:"restic,omitempty"`
+	ResticStores []string `json:"restic_stores,omitempty"`
 	// Shutdown is set from the time when the machine begins to shut down until instard starts again. Since level 9.
 	Shutdown *Shutdown `json:"shutdown,omitempty"`
 	// Away is when instard exited and gave its guarded instances FenceAfterAway. The next instard clears it when they
