@@ -18,6 +18,8 @@ type Address struct {
 	Name     string `json:"name"`
 	IP       string `json:"ip"`
 	RouterID int    `json:"router_id"`
+	// Paused says why no node takes the IP since a restore of the cluster; empty: one does. Since level 11.
+	Paused string `json:"paused,omitempty"`
 }
 
 // AddressPlan is what applying would do with one address.
@@ -36,6 +38,8 @@ type AddressView struct {
 	Holders     []string `json:"holders"`               // the nodes that have it on an interface; there must be one
 	Nodes       []string `json:"nodes"`                 // that can hold it
 	Unreachable []string `json:"unreachable,omitempty"` // those of Nodes whose instard does not answer
+	// Unable are the other Nodes that have not reported a working keepalived, and so may not take the address.
+	Unable []string `json:"unable,omitempty"`
 }
 
 // AddressCheck is what a node finds out about an IP before it becomes a floating address.

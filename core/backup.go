@@ -38,6 +38,8 @@ type BackupRepository struct {
 	Saved map[string]time.Time `json:"saved,omitempty"`
 	// Failing has the actions whose latest job has failed, except restores.
 	Failing map[BackupAction]Failing `json:"failing,omitempty"`
+	// Warnings name the nodes that cannot use the repository. Only the answer to a BackupInit has them.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // NoteSaved adds the volumes of a part to Saved.
@@ -151,8 +153,11 @@ type BackupPart struct {
 	Taken    time.Time `json:"taken,omitzero"`     // the moment of the data
 	Files    int64     `json:"files,omitempty"`
 	Bytes    int64     `json:"bytes,omitempty"`
-	OnDisk   int64     `json:"on_disk,omitempty"` // less than Bytes if files have holes
-	Added    int64     `json:"added,omitempty"`   // bytes that were new to the repository, before compression
+	OnDisk   int64     `json:"on_disk,omitempty"`  // less than Bytes if files have holes
+	Added    int64     `json:"added,omitempty"`    // bytes that were new to the repository, before compression
+	Revision int       `json:"revision,omitempty"` // that last wrote the data; 0: unknown
+	// Warnings name what a restore may not bring back as it was.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // IsManaged reports whether the part has volumes that instar manages. Only those are restored into the cluster.

@@ -48,6 +48,8 @@ type BackupTransfer struct {
 	// Local is the name of the VolumeSnapshot that is sent, or of the VolumeRestore that uses the fetched data.
 	Local     string `json:"local,omitempty"`
 	IfMissing bool   `json:"if_missing,omitempty"` // volumes whose data is on the node stay as they are
+	// Replaces says why its snapshot replaces the instance of the service; empty: that stays.
+	Replaces string `json:"replaces,omitempty"`
 }
 
 // Name identifies the transfer on its node.
@@ -100,4 +102,6 @@ type BackupRestoreRequest struct {
 	As        string `json:"as,omitempty" doc:"The service that gets the data; it need not exist yet"`
 	IfMissing bool   `json:"if_missing,omitempty" doc:"Restore only volumes that exist and have lost their data"`
 	Plan      bool   `json:"plan,omitempty" doc:"Only return what would be restored"`
+
+	AcceptOlder bool `json:"accept_older,omitempty" doc:"Restore although a failover would bring back newer data"`
 }

@@ -102,6 +102,7 @@ const (
 	ProblemArtifactCopies   ProblemCode = "artifact_copies"
 	ProblemFailover         ProblemCode = "failover"
 	ProblemNoFailover       ProblemCode = "no_failover"
+	ProblemNoBackup         ProblemCode = "no_backup"
 	ProblemBackupFails      ProblemCode = "backup_fails"
 	ProblemBackupOverdue    ProblemCode = "backup_overdue"
 	ProblemBackupPaused     ProblemCode = "backup_paused"

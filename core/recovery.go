@@ -36,7 +36,8 @@ type Point struct {
 // Return is the result, or the plan, of returning all services to a point of the log.
 type Return struct {
 	Applied
-	Seq uint64 `json:"seq"` // the state after this record
+	Seq  uint64    `json:"seq"`           // the state after this record
+	Time time.Time `json:"time,omitzero"` // of that record; only a plan has it
 	// Newer are services that did not exist then. They stay, unless the request deletes them.
 	Newer []string `json:"newer,omitempty"`
 	// Replaced are values of secrets that have been destroyed since. Their services get the current values.

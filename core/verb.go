@@ -150,8 +150,11 @@ const (
 	VerbTokenRevoke       Verb = "token.revoke"
 )
 
-// VerbAddressRemove removes a floating address.
-const VerbAddressRemove Verb = "address.remove"
+// The verbs of floating addresses.
+const (
+	VerbAddressRemove Verb = "address.remove"
+	VerbAddressResume Verb = "address.resume"
+)
 
 // Backups in a restic repository.
 const (
