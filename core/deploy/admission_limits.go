@@ -123,6 +123,7 @@ func newerAttributes(s *proposed) []attribute {
 		{core.LevelResilience, "snapshot_by in a volume", isNew && hasSnapshotBy(rev)},
 		{core.LevelResilience, "copies in a volume", isNew && hasCopies(rev)},
 		{core.LevelResilience, "from in a volume", isNew && borrowsVolume(rev)},
+		{core.LevelKeeping, "start_deadline", isNew && rollout.StartDeadline != 0},
 	}
 }
 

@@ -22,6 +22,7 @@ func (x *exporter) rollout(patch *core.PatchSpec) {
 	if r.Hold != core.DefaultHold.Timeout {
 		x.duration("hold", r.Hold, 0)
 	}
+	x.duration("start_deadline", r.StartDeadline, 0)
 	x.duration("sticky", r.Sticky, 0)
 	if patch != nil {
 		x.duration("max_age", patch.MaxAge, 0)

@@ -22,6 +22,7 @@ var rolloutSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
 	{Name: "max_unavailable"},
 	{Name: "max_age"},
 	{Name: "hold"},
+	{Name: "start_deadline"},
 	{Name: "sticky"},
 }, Blocks: []hcl.BlockHeaderSchema{{Type: "analysis"}, {Type: "approval"}}}
 
@@ -54,6 +55,7 @@ func (s *serviceDecoder) rollout() {
 	r.ProgressDeadline = f.duration("progress_deadline", defaultProgress, false)
 	r.MaxErrorRate = f.share("max_error_rate")
 	r.Hold = f.duration("hold", 0, false)
+	r.StartDeadline = f.duration("start_deadline", 0, false)
 	r.Sticky = f.duration("sticky", 0, false)
 	r.MaxSurge, r.MaxUnavailable = core.Bound(f.text("max_surge", "")), core.Bound(f.text("max_unavailable", ""))
 	if f.given("max_age") {
@@ -104,7 +106,7 @@ func defaultRollout(single bool) core.RolloutSpec {
 func normaliseRollout(s *core.Spec) {
 	r := &s.Rollout
 	if r.Strategy == "" && r.Bake == 0 && r.KeepPrevious == 0 && r.ProgressDeadline == 0 && r.MaxErrorRate == 0 &&
-		len(r.Smoke) == 0 &&
+		len(r.Smoke) == 0 && r.StartDeadline == 0 &&
 		r.MaxSurge == "" && r.MaxUnavailable == "" && r.Hold == 0 && r.Sticky == 0 && len(r.Canary) == 0 &&
 		r.Analysis == nil && r.Approval == nil {
 		*r = defaultRollout(s.Single)
@@ -170,6 +172,10 @@ func (s *serviceChecker) rollout() {
 	if r.Strategy != core.StrategyRecreate && r.Hold != 0 && !s.spec.SharesData() {
 		s.fault("Not for this strategy", fmt.Sprintf("hold works only with the strategy %q. With %q, requests do not wait.",
 			core.StrategyRecreate, r.Strategy), at("hold")...)
+	}
+	if r.Strategy != core.StrategyRecreate && r.StartDeadline != 0 {
+		s.fault("Not for this strategy", fmt.Sprintf("start_deadline works only with the strategy %q. With %q, set "+
+			"progress_deadline.", core.StrategyRecreate, r.Strategy), at("start_deadline")...)
 	}
 	s.duration("bake", r.Bake, 0, 30*24*time.Hour, at("bake")...)
 	s.duration("keep_previous", r.KeepPrevious, 0, 366*24*time.Hour, at("keep_previous")...)
@@ -244,6 +250,7 @@ func (f *flattener) rollout(s *core.Spec) {
 	f.analysis(r.Analysis, "rollout.analysis")
 	f.approval(r.Approval, "rollout.approval")
 	f.duration("rollout.hold", r.Hold)
+	f.duration("rollout.start_deadline", r.StartDeadline)
 	f.duration("rollout.sticky", r.Sticky)
 	f.word("rollout.max_surge", string(r.MaxSurge))
 	f.word("rollout.max_unavailable", string(r.MaxUnavailable))

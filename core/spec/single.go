@@ -58,4 +58,7 @@ func (s *serviceChecker) recreate(r *core.RolloutSpec) {
 				core.StrategyBlueGreen, core.StrategyRecreate), "rollout", "keep_previous")
 	}
 	s.duration("hold", r.Hold, time.Second, maxHold, "rollout", "hold")
+	if r.StartDeadline != 0 {
+		s.duration("start_deadline", r.StartDeadline, time.Second, 7*24*time.Hour, "rollout", "start_deadline")
+	}
 }

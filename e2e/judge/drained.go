@@ -63,6 +63,9 @@ func reachable(
 		return "" // removed, as confirmed by every target
 	}
 	for node := range w.Nodes {
+		if now.Before(away[node]) {
+			continue // the leader does not wait for a node that is down
+		}
 		for _, target := range w.Nodes[node].Targets {
 			if !carries(target, route) {
 				continue
@@ -90,13 +93,16 @@ func reachable(
 // decided is the maximum time between a decision, based on the state at that time, and its record.
 const decided = 5 * time.Second
 
-// absences has the unreachable traffic targets by node and name, and until when a decision may not know that they are
-// back.
+// absences has the unreachable traffic targets by node and name, and the nodes that are down by name. It says until
+// when a decision may not know that they are back.
 type absences map[string]time.Time
 
 func (a absences) note(w *World, now time.Time) {
 	for node := range w.Nodes {
 		status, known := w.Living[node]
+		if status.State == core.NodeDown {
+			a[node] = now.Add(decided)
+		}
 		for _, target := range w.Nodes[node].Targets {
 			if !target.Healthy || known && status.State != core.NodeReady {
 				a[node+"/"+target.Name] = now.Add(decided)

@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -11,10 +12,7 @@ const defaultProgress = 10 * time.Minute
 
 // progressTimeout returns how long instances of a spec may take to become healthy.
 func progressTimeout(s *core.Spec) time.Duration {
-	if d := s.Rollout.ProgressDeadline.Std(); d > 0 {
-		return d
-	}
-	return defaultProgress
+	return max(cmp.Or(s.Rollout.ProgressDeadline.Std(), defaultProgress), s.Rollout.StartDeadline.Std())
 }
 
 // holdTimeout returns how long a rollout that ends the old revision first may hold requests.
@@ -26,9 +24,12 @@ func holdTimeout(s *core.Spec) time.Duration {
 }
 
 // recreateTimeout returns how long the instances of To may take to become healthy after the old ones have ended. If the
-// service has routes, requests wait meanwhile.
+// service has routes, requests wait meanwhile, each as long as hold allows.
 func (p *planner) recreateTimeout(r *core.Rollout) time.Duration {
 	spec := p.v.spec(r.To)
+	if d := spec.Rollout.StartDeadline.Std(); d > 0 {
+		return d
+	}
 	if len(spec.Routes)+len(p.v.spec(r.From).Routes) == 0 {
 		return progressTimeout(spec)
 	}

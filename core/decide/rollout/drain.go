@@ -136,7 +136,7 @@ func (p *planner) drainLag(inst *Instance) string {
 			s := route.status(t)
 			applied := s != nil && (s.Generation > inst.Left || s.Generation >= route.Generation)
 			switch quiet := applied && containsSorted(s.Quiet, inst.ID); {
-			case quiet, p.v.Nodes[t.Node].Off:
+			case quiet, p.v.Nodes[t.Node].Off, p.v.Nodes[t.Node].State >= NodeDown:
 			case late && (applied || !t.Healthy && p.v.Nodes[t.Node].State != NodeUnreachable):
 				// The data plane of an unreachable node may serve with its old routes: wait until the node answers, or
 				// is down.
@@ -151,6 +151,20 @@ func (p *planner) drainLag(inst *Instance) string {
 		p.wakeAt(deadline)
 	}
 	return why
+}
+
+// awaitsTrafficNode reports whether a drain could not end now, because a traffic node is unreachable and not down yet.
+// An instance that must end before its successor starts should serve until then, or requests would wait for that node.
+func (p *planner) awaitsTrafficNode() bool {
+	for i := range p.v.Routes {
+		for _, t := range p.v.targetsOf(&p.v.Routes[i].Spec) {
+			if n := p.v.Nodes[t.Node]; n.State == NodeUnreachable && !n.Off {
+				p.wait("the old instance serves until node %s answers or is down: it is %s", t.Node, n.StateText)
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // hasUnconfirmedDrain reports whether a reachable traffic target may still send to a draining instance. Only after all

@@ -34,9 +34,13 @@ func (p *planner) failBeforeSwitch(r *core.Rollout) (failed bool) {
 	}
 	took, needed := deadline.Sub(r.Started).Round(time.Second/10), p.firstBatch(r)
 	within := took.String()
-	if limit := p.recreateTimeout(r); r.Recreate && r.Phase == core.RolloutVerifying &&
-		limit < progressTimeout(p.v.spec(r.To)) {
-		within = limit.String() + " (hold of the rollout block)" // the time before the old revision had ended does not count
+	if r.Recreate && r.Phase == core.RolloutVerifying { // the time before the old revision had ended does not count
+		switch limit, spec := p.recreateTimeout(r), p.v.spec(r.To); {
+		case spec.Rollout.StartDeadline != 0:
+			within = limit.String() + " (start_deadline of the rollout block)"
+		case limit < progressTimeout(spec):
+			within = limit.String() + " (hold of the rollout block); start_deadline allows a longer start"
+		}
 	}
 	f := core.Failure{
 		Message: fmt.Sprintf("%d of %d instances became healthy in %s", g.count(classHealthy), needed, within),
@@ -59,7 +63,7 @@ func (p *planner) failBeforeSwitch(r *core.Rollout) (failed bool) {
 
 // fail ends a rollout before its switch. If From does not serve, or not alone, the rollout must first roll back.
 func (p *planner) fail(r *core.Rollout, f *core.Failure) (entered bool) {
-	r.Failure = f
+	r.Failure = p.withDataNote(r, f)
 	if r.To == p.service.Previous && r.AbortAsked == "" { // the warm revision does not become healthy any more
 		p.service.Previous, p.service.KeepUntil = 0, time.Time{}
 	}
@@ -90,7 +94,7 @@ func (p *planner) rollBack(r *core.Rollout) (entered bool) {
 	if !r.Recreate && !r.Step(core.RolloutRollingBack).Replace && p.waitForOld(r, why) {
 		return false
 	}
-	r.Failure, r.Backoff = why, nil
+	r.Failure, r.Backoff = p.withDataNote(r, why), nil
 	p.service.Active, p.service.Revision, p.service.Count = r.From, r.From, r.FromCount
 	p.service.Backoff = nil
 	return p.enter(r, core.RolloutRollingBack, why.Message)

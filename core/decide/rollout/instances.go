@@ -82,7 +82,11 @@ func (p *planner) reconcileInstances(roles map[int]role) {
 // drainInterrupted drains the instances that must stop without a replacement.
 func (p *planner) drainInterrupted() {
 	for i := range p.v.Instances {
-		if inst := &p.v.Instances[i]; inst.Interrupted && p.instance(i).Desired == core.DesiredRun {
+		inst := &p.v.Instances[i]
+		if !inst.Interrupted || p.instance(i).Desired != core.DesiredRun {
+			continue
+		}
+		if !p.isServing(inst) || !p.awaitsTrafficNode() {
 			p.drain([]int{i}, "")
 		}
 	}

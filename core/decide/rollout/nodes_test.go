@@ -185,14 +185,7 @@ func TestSwitchWithUnreachableTrafficNode(t *testing.T) {
 		w.runAgents()
 		w.plan(99)
 	}
-	blue := w.instances["web-0001"]
-	if blue.Desired != core.DesiredDrain {
-		t.Fatalf("%s has the desired state %s while n1 may still send to it", blue.ID, blue.Desired)
-	}
-	w.now = blue.Drain.Add(30 * time.Second)
-	w.plan(99)
-	blue = w.instances["web-0001"]
-	if blue.Desired != core.DesiredDestroy {
-		t.Fatalf("%s has the desired state %s after the deadline: %s", blue.ID, blue.Desired, w.last.Waiting)
+	if blue, exists := w.instances["web-0001"]; exists && blue.Desired != core.DesiredDestroy {
+		t.Fatalf("%s waits for a node that is down: %s", blue.ID, w.last.Waiting)
 	}
 }

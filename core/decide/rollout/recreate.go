@@ -127,6 +127,9 @@ func (p *planner) prepareRecreate(r *core.Rollout) (entered bool) {
 		p.wait("an instance must end first%s", why)
 		return false
 	}
+	if p.group(r.From).healthy() > 0 && p.awaitsTrafficNode() {
+		return false
+	}
 	if ready, failure := p.prepareSnapshot(r); failure != nil {
 		return p.fail(r, failure)
 	} else if !ready {
@@ -146,6 +149,9 @@ func (p *planner) replaceSingle(revision int) {
 	for _, c := range []class{classReplacing, classUnhealthy, classDown} {
 		for _, i := range g.of(c) {
 			if p.v.node(&p.v.Instances[i].Instance).State != NodeReady {
+				continue
+			}
+			if c == classReplacing && p.awaitsTrafficNode() {
 				continue
 			}
 			reason := p.replacementReason(i)

@@ -13,8 +13,10 @@ type Data struct {
 	Snapshot *core.VolumeSnapshot // taken by the newest rollout; nil: none
 	Restore  *core.VolumeRestore  // requested with the newest rollout; nil: none
 	Names    []string             // of all snapshots
-	// Busy says which snapshot or restore must end before an instance starts; empty: none.
+	// Busy says which snapshot, restore or session must end before an instance starts; empty: none.
 	Busy string
+	// Restoring: a restore is about to replace the data.
+	Restoring bool
 	// Moves: the service stops for a move, after its callers that move, too.
 	Moves bool
 	// Filling: it is a copy, and gets the data of its original.

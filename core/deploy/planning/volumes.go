@@ -81,8 +81,9 @@ func readData(r state.Reader, v *rollout.View) (data rollout.Data) {
 			data.Snapshot = &s
 		}
 	}
-	if v.Rollout != nil {
-		if restore, ok := state.VolumeRestores.Get(r, name); ok && restore.Rollout == v.Rollout.ID() {
+	if restore, ok := state.VolumeRestores.Get(r, name); ok && v.Rollout != nil {
+		data.Restoring = restore.IsActive()
+		if restore.Rollout == v.Rollout.ID() {
 			data.Restore = &restore
 		}
 	}

@@ -82,6 +82,7 @@ type service struct {
 	env       map[string]string // marked
 	isOneShot bool
 	isSingle  bool
+	hasData   bool       // it writes to a volume
 	tasks     []*service // one-shot services that have become its tasks
 	ports     []*port    // the best known is first
 	mentions  []string   // the host names in its texts

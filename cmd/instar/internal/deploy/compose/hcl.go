@@ -181,6 +181,9 @@ func object(values map[string]string, convert func(string) string) string {
 
 func duration(d time.Duration) string {
 	text := d.String()
+	if strings.HasSuffix(text, "h0m0s") {
+		return strings.TrimSuffix(text, "0m0s")
+	}
 	if strings.HasSuffix(text, "m0s") {
 		return strings.TrimSuffix(text, "0s")
 	}

@@ -142,6 +142,10 @@ const (
 	defaultHold     = time.Minute
 )
 
+// migrationTime is the start_deadline of a service with data. Compose never ends a container that starts slowly, and a
+// new version may migrate the data first.
+const migrationTime = time.Hour
+
 func rolloutOf(s *service) *block {
 	b := newBlock("rollout")
 	update := cmp.Or(s.Deploy.UpdateConfig, &types.UpdateConfig{})
@@ -162,7 +166,12 @@ func rolloutOf(s *service) *block {
 	if s.isSingle && start > defaultHold {
 		b.text("hold", duration(min(start, defaultDeadline)))
 	}
-	if start > defaultDeadline {
+	switch {
+	case s.isSingle && s.hasData:
+		b.text("start_deadline", duration(max(start, migrationTime)))
+	case s.isSingle, update.Order == "stop-first" && s.GetScale() == 1 && !s.isOneShot:
+		b.text("start_deadline", duration(max(start, defaultDeadline)))
+	case start > defaultDeadline:
 		b.text("progress_deadline", duration(start))
 	}
 	return b

@@ -161,6 +161,7 @@ func (c *converter) writeVolumes(s *service) {
 				b.text("from", v.owner().name)
 			} else {
 				b.flag("shared", !m.ReadOnly && c.isShared(v))
+				b.flag("snapshot", v.source == "" && !m.ReadOnly && !c.isShared(v))
 			}
 			b.flag("read_only", m.ReadOnly)
 			isWriter = isWriter || !m.ReadOnly
@@ -178,7 +179,7 @@ func (c *converter) writeVolumes(s *service) {
 		c.note(s.key(), "it has no volume, so its data is LOST when the instance is replaced. Add one unless it is a cache")
 	}
 	// Compose never runs the old and the new container together, and a database would not survive that.
-	s.isSingle = s.isSingle || isWriter
+	s.isSingle, s.hasData = s.isSingle || isWriter, isWriter
 	if fills && staysEmpty {
 		c.note(s.key("volumes"), "nocopy is not converted: fill_volumes holds for all volumes of the service")
 	}
