@@ -92,7 +92,7 @@ func DataUsers(r Reader, owner string, selects func(volume string) bool) (users 
 			rev, _ := Revisions.Get(r, core.RevisionID(service, inst.Revision))
 			user, has := DataUser{Instance: inst}, false
 			for _, v := range rev.Spec.Volumes {
-				if v.Owner(service) == owner && selects(v.Name) && (inst.Run == "" || !v.IsExclusive()) {
+				if v.Owner(service) == owner && selects(v.Name) && (!inst.RunsBeside() || !v.IsExclusive()) {
 					has, user.Writes, user.Shares = true, user.Writes || !v.ReadOnly, user.Shares || v.Shared
 				}
 			}

@@ -2,7 +2,9 @@ package state
 
 import (
 	"cmp"
+	"path"
 	"slices"
+	"strconv"
 
 	"github.com/instarhq/instar/core"
 )
@@ -22,6 +24,10 @@ func VolumeView(r Reader, vol core.Volume) core.VolumeView {
 	svc, _ := Services.Get(r, vol.Service)
 	rev, _ := Revisions.Get(r, core.RevisionID(vol.Service, svc.Revision))
 	view.Declared = declares(&rev.Spec, vol.Name)
+	view.Directory = vol.Source
+	if node, _ := Nodes.Get(r, vol.Node); vol.Source == "" && node.VolumeDir != "" {
+		view.Directory = path.Join(node.VolumeDir, vol.Service, vol.Name, strconv.Itoa(vol.Number))
+	}
 	view.SharedWith = Borrowers(r, vol.Service, OnlyVolume(vol.Name))
 	view.SnapshotBy, view.LastSnapshot = describeSnapshots(r, &vol)
 	if move, _ := VolumeMoveOf(r, vol.Service); move.Has(vol.ID()) && !move.Created.Before(vol.Created) {
@@ -38,8 +44,13 @@ func VolumeView(r Reader, vol core.Volume) core.VolumeView {
 	return view
 }
 
-// VolumesBusy names the snapshot, restore or move that must end before an instance of a service starts; empty: none.
+// VolumesBusy names the job or the session that must end before an instance of a service starts; empty: none.
 func VolumesBusy(r Reader, service string) string {
+	return cmp.Or(sessionBusy(r, service), VolumeJobsBusy(r, service))
+}
+
+// VolumeJobsBusy is VolumesBusy for snapshots, restores and moves.
+func VolumeJobsBusy(r Reader, service string) string {
 	return cmp.Or(busyWith(r, service, AnyVolume), SharedVolumesBusy(r, service, DeclaredVolumes(r, service)))
 }
 

@@ -15,10 +15,26 @@ import (
 
 // OpenSession creates a new instance of a service with a terminal for a command. The session starts with SessionOutput.
 func (c *Client) OpenSession(ctx context.Context, w Write, service string, command []string) (core.TaskRun, error) {
+	return c.openSession(ctx, w, service, sessionRequest{Command: command})
+}
+
+// OpenSessionWithVolumes is OpenSession with all volumes of a stopped service, which starts no instance meanwhile.
+func (c *Client) OpenSessionWithVolumes(
+	ctx context.Context, w Write, service string, command []string,
+) (core.TaskRun, error) {
+	return c.openSession(ctx, w, service, sessionRequest{Command: command, Volumes: true})
+}
+
+type sessionRequest struct {
+	Command []string `json:"command"`
+	Volumes bool     `json:"volumes,omitempty"`
+}
+
+func (c *Client) openSession(ctx context.Context, w Write, service string, body sessionRequest) (core.TaskRun, error) {
 	var out core.TaskRun
 	err := c.do(ctx, call{
 		method: http.MethodPost, path: "/v1/services/" + url.PathEscape(service) + "/sessions",
-		body: map[string]any{"command": command}, write: &w,
+		body: body, write: &w,
 	}, &out)
 	return out, err
 }

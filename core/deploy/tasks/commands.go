@@ -68,7 +68,7 @@ func (c *Commands) RunTask(ctx context.Context, meta core.Meta, service, task st
 	if err != nil {
 		return core.TaskRun{}, err
 	}
-	return state.TaskRuns.Find(c.State.View(), core.TaskRunID(service, task, name))
+	return findWithWarnings(c.State.View(), core.TaskRunID(service, task, name))
 }
 
 // CancelTask cancels a run of a task; run empty: the current one.
@@ -115,9 +115,9 @@ func (c *Commands) CancelTask(ctx context.Context, meta core.Meta, service, task
 const maxSession = 24 * time.Hour
 
 // OpenSession creates an instance of the active revision for an interactive session with a command, and returns its
-// run.
+// run. withVolumes asks for core.TaskRun.AllVolumes.
 func (c *Commands) OpenSession(
-	ctx context.Context, meta core.Meta, service string, command []string,
+	ctx context.Context, meta core.Meta, service string, command []string, withVolumes bool,
 ) (core.TaskRun, error) {
 	name := planning.RandomText()
 	_, err := c.Engine.Update(ctx, meta, func(tx *state.Tx) error {
@@ -146,13 +146,18 @@ func (c *Commands) OpenSession(
 			By: meta.Principal, Terminal: true,
 			Command: command, Timeout: core.Duration(maxSession), State: core.TaskWaiting, Created: c.Now().UTC().Round(0),
 		}
+		if withVolumes {
+			if err := reserveVolumes(tx, &svc, &run); err != nil {
+				return err
+			}
+		}
 		state.TaskRuns.Put(tx, run.ID(), run)
 		return nil
 	})
 	if err != nil {
 		return core.TaskRun{}, err
 	}
-	return state.TaskRuns.Find(c.State.View(), core.TaskRunID(service, core.SessionTask, name))
+	return findWithWarnings(c.State.View(), core.TaskRunID(service, core.SessionTask, name))
 }
 
 // PauseTask stops the schedule of a task until ResumeTask. It cancels scheduled runs that have not begun; one that has

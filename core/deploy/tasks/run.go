@@ -85,7 +85,7 @@ func (s *step) begin(run *core.TaskRun) {
 		s.end(run, core.TaskFailed)
 		return
 	}
-	if busy := awaitedData(s.tx, run.Service, &rev.Spec); busy != "" {
+	if busy := awaitedData(s.tx, run, &rev.Spec); busy != "" {
 		run.Waiting = "the moment when " + busy
 		s.wakeAt(s.now.Add(dataEvery))
 		return
@@ -121,7 +121,7 @@ func (s *step) begin(run *core.TaskRun) {
 	state.Instances.Put(s.tx, id, core.Instance{
 		Format: core.Format, ID: id, Service: run.Service, Revision: run.Revision,
 		Node: keys[0].Node, Driver: keys[0].Driver, Target: keys[0].Name, Desired: core.DesiredRun, Created: s.now,
-		Run: run.ID(),
+		Run: run.ID(), AllVolumes: run.AllVolumes,
 	})
 	planning.PutVolumes(s.tx, run.Service, keys[0].Node, &rev.Spec, s.now)
 	run.Attempts = append(run.Attempts, core.TaskAttempt{Instance: id, Node: keys[0].Node, Begun: s.now})
@@ -131,13 +131,16 @@ func (s *step) begin(run *core.TaskRun) {
 
 // awaitedData names the job on volumes that must end before a task begins; empty: none. In a copy, a migration must not
 // run against a database whose data is about to be replaced.
-func awaitedData(r state.Reader, service string, spec *core.Spec) string {
-	for _, needed := range append(state.Needs(spec), service) {
+func awaitedData(r state.Reader, run *core.TaskRun, spec *core.Spec) string {
+	for _, needed := range append(state.Needs(spec), run.Service) {
 		if state.IsBeingFilled(r, needed) {
 			return needed + " has the data of its original"
 		}
 	}
-	return state.SharedVolumesBusy(r, service, spec.Volumes)
+	if run.AllVolumes {
+		return state.VolumeJobsBusy(r, run.Service)
+	}
+	return state.SharedVolumesBusy(r, run.Service, spec.Volumes)
 }
 
 // failedNodes returns the nodes on which the latest attempt of a run's task has failed, in this run or a stored one.

@@ -75,6 +75,9 @@ func checkNoVolumeJob(r state.Reader, service string) error {
 		return conflict("the volumes of %s are moving to node %s", service, move.To).
 			WithHint("try again afterwards, or end the move: instar volume move %s -cancel", service)
 	}
+	if err := state.CheckNoVolumeSession(r, service); err != nil {
+		return err
+	}
 	if state.VolumesBusy(r, service) != "" || hasLiveVolumeSnapshot(r, service) {
 		return conflict("another snapshot or restore of the volumes of %s is under way", service).
 			WithHint("`instar volume snapshot list %s` shows it", service)

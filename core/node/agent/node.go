@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"maps"
+	"path/filepath"
 	"slices"
 
 	"github.com/instarhq/instar/core"
@@ -23,6 +24,9 @@ func (a *Agent) publishNode(targets []core.Target) {
 		API: a.cfg.API, Level: a.cfg.Level, Scans: a.cfg.Scans(), VolumeProblems: a.volumeProblems(),
 	}
 	node.Transfers = a.cfg.Volumes.Copier != nil && transfer.Check() == nil
+	if a.cfg.Volumes.Dir != "" {
+		node.VolumeDir, _ = filepath.Abs(a.cfg.Volumes.Dir) // empty means unknown
+	}
 	a.addShutdown(&node)
 	if a.cfg.Relays != nil {
 		node.Loopback, node.Relay, node.Unreached = a.cfg.Relays.Loopback(), a.cfg.Relays.Address(), a.cfg.Relays.Unreached()

@@ -47,7 +47,7 @@ func (a *Agent) prepareVolumes(
 	var out []sdk.Volume
 	for i := range declared {
 		v := &declared[i]
-		if inst.Run != "" && v.IsExclusive() {
+		if inst.RunsBeside() && v.IsExclusive() {
 			continue
 		}
 		managed := v.Source == ""

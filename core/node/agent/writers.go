@@ -134,7 +134,7 @@ func (s *startingWriters) remove(id string) {
 // claimVolumes returns an inUseError while the instance must not run beside another one. Call release after Create.
 func (w *worker) claimVolumes(ctx context.Context, view *state.View, spec *core.Spec) (release func(), err error) {
 	a, inst := w.agent, w.instance()
-	if spec.Single && inst.Run == "" {
+	if spec.Single && !inst.RunsBeside() {
 		if f, there := findings.FindUnknownOf(view, inst.Service); there && f.Instance != w.id {
 			return nil, &inUseError{
 				fmt.Sprintf("the unknown instance %s still runs on node %s, and the service must run once; to stop it: %s",
@@ -143,7 +143,7 @@ func (w *worker) claimVolumes(ctx context.Context, view *state.View, spec *core.
 		}
 	}
 	own := &writer{Driver: inst.Driver, Target: inst.Target, Service: inst.Service}
-	own.Volumes = a.volumeUses(inst.Service, inst.Run != "", spec.Volumes)
+	own.Volumes = a.volumeUses(inst.Service, inst.RunsBeside(), spec.Volumes)
 	if len(own.Volumes) == 0 {
 		return func() {}, nil
 	}

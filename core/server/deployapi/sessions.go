@@ -30,6 +30,7 @@ type openSessionInput struct {
 	route.ServiceInput
 	Body struct {
 		Command []string `json:"command" minItems:"1" maxItems:"1000" doc:"Program and arguments"`
+		Volumes bool     `json:"volumes,omitempty" doc:"Mount all volumes of the stopped service; it starts no instance meanwhile"`
 	}
 }
 
@@ -59,7 +60,7 @@ func (h *Sessions) Routes() []route.Route {
 			Summary: "Create an instance for an interactive session with a command",
 			Roles:   users, Scope: route.PathService, Verb: core.VerbSessionOpen,
 		}, func(ctx context.Context, meta core.Meta, in *openSessionInput) (core.TaskRun, error) {
-			return h.Commands.OpenSession(ctx, meta, in.Service, in.Body.Command)
+			return h.Commands.OpenSession(ctx, meta, in.Service, in.Body.Command, in.Body.Volumes)
 		}),
 		route.Stream(route.Operation{
 			ID: "session-output", Path: "GET /v1/sessions/{service}/{run}/output",

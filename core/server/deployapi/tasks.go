@@ -22,7 +22,9 @@ type TaskCommands interface {
 	PauseTask(ctx context.Context, meta core.Meta, service, task string) (core.Task, error)
 	ResumeTask(ctx context.Context, meta core.Meta, service, task string) (core.Task, error)
 	// OpenSession creates an instance for an interactive session with a command.
-	OpenSession(ctx context.Context, meta core.Meta, service string, command []string) (core.TaskRun, error)
+	OpenSession(
+		ctx context.Context, meta core.Meta, service string, command []string, withVolumes bool,
+	) (core.TaskRun, error)
 }
 
 // Tasks has the operations on tasks and their runs.

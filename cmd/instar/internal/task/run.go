@@ -24,9 +24,14 @@ func (u commands) runCommand() *cli.Command {
 		Name: "run", Usage: "run a command in a new instance of a service, with a terminal", ArgsUsage: "SERVICE -- COMMAND…",
 		Description: "The instance has the same artifact, environment and mounts as the serving ones, but gets no " +
 			"traffic. It stops with the session.\n" +
+			"A volume that only one instance may use is mounted only with -volumes.\n" +
 			"The audit log records the user and the command, not the input. The exit code is that of the command.\n\n" +
-			"Example:\n  instar run shop -- sh",
-		Flags: []cli.Flag{ui.ReasonFlag()}, Action: connect.Action(u.session),
+			"Examples:\n  instar run shop -- sh\n  instar service scale db 0 -wait\n  instar run -volumes db -- sh",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "volumes", Usage: "mount all volumes of a stopped service; it starts no instance meanwhile"},
+			ui.ReasonFlag(),
+		},
+		Action: connect.Action(u.session),
 	}
 }
 
@@ -41,10 +46,20 @@ func (u commands) session(c *cli.Context, api *client.Client) error {
 	if len(args) < 2 {
 		return ui.Usage("expected a service and a command").WithHint("instar run SERVICE -- sh")
 	}
-	run, err := api.OpenSession(c.Context, connect.Write(c), args[0], args[1:])
+
+	open := api.OpenSession
+	if c.Bool("volumes") {
+		open = api.OpenSessionWithVolumes
+	}
+	run, err := open(c.Context, connect.Write(c), args[0], args[1:])
 	if err != nil {
 		return err
 	}
+	if len(run.Warnings) > 0 {
+		u.SayWarnings(run.Warnings)
+		u.SayErr("  to work on the data, stop the service, then: instar run -volumes %s -- COMMAND\n", run.Service)
+	}
+
 	if err := u.attach(c.Context, api, &run); err != nil {
 		return err
 	}

@@ -156,6 +156,7 @@ func (u commands) taskRun(c *cli.Context, api *client.Client, service, task, _ s
 	if err != nil {
 		return err
 	}
+	u.SayWarnings(run.Warnings)
 	if c.Bool("detach") {
 		return u.Done(c, run, "task %s of %s is scheduled; to follow it: instar task logs -f %s %s %s",
 			task, service, service, task, run.Run)
