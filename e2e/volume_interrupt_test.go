@@ -54,7 +54,7 @@ func TestInterruptStopsWhatCannotMove(t *testing.T) {
 		!strings.Contains(out, "its volume db/data is there and cannot move (no other node can run service db") {
 		t.Errorf("the drain does not say what stays:\n%s", out)
 	}
-	if out := m.must(t, "node", "drain", "n2", "-interrupt", "-wait"); !strings.Contains(out, "node n2 is empty") {
+	if out := m.must(t, "node", "drain", "n2", "-interrupt", "-wait"); !strings.Contains(out, "keeps volume db/data") {
 		t.Errorf("the drain has not ended:\n%s", out)
 	}
 }

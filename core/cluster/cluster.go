@@ -64,6 +64,8 @@ type Config struct {
 	CloseTraffic func(ctx context.Context) (reopen func())
 	// CheckAddress finds out whether this node could hold an IP as a floating address.
 	CheckAddress func(ctx context.Context, ip netip.Addr) core.AddressCheck
+	// LeavingData returns the services whose data the drain of a node is moving. nil: no data moves.
+	LeavingData func(r state.Reader, node string) []string
 	// DeadAfter and NodeGrace are the settings of a cluster that Init makes.
 	DeadAfter, NodeGrace time.Duration
 	Logger               hclog.Logger
@@ -111,6 +113,9 @@ const (
 
 // New makes the membership of a node.
 func New(cfg Config) (*Cluster, error) {
+	if cfg.LeavingData == nil {
+		cfg.LeavingData = func(state.Reader, string) []string { return nil }
+	}
 	if cfg.NodeGrace == 0 {
 		cfg.NodeGrace = DefaultNodeGrace
 	}

@@ -83,9 +83,9 @@ func (c *Cluster) awaitNoInstances(ctx context.Context) error {
 		}
 		left := english.CountOf(count, "instance is", "instances are")
 		if count == 0 {
-			services := volumesToMove(view, c.cfg.Node)
+			services := c.cfg.LeavingData(view, c.cfg.Node)
 			if len(services) == 0 {
-				return nil
+				return checkNoData(view, c.cfg.Node)
 			}
 			left = "the volumes of " + english.Some(services, 3) + " are"
 		}
@@ -100,12 +100,19 @@ func (c *Cluster) awaitNoInstances(ctx context.Context) error {
 	}
 }
 
-// volumesToMove returns the services whose data would be lost if a node left now, although its drain can move volumes.
-func volumesToMove(r state.Reader, node string) []string {
-	if !state.MovesVolumesAway(r, node) || !state.CanTransfer(r, node) || !state.HasLevel(r, core.LevelResilience) {
+// checkNoData returns an error if a drained node still has volumes.
+func checkNoData(r state.Reader, node string) error {
+	var ids []string
+	for _, vol := range state.DataOn(r, node) {
+		ids = append(ids, vol.ID())
+	}
+	if len(ids) == 0 {
 		return nil
 	}
-	return state.ManagedVolumesOn(r, node)
+
+	return core.Errorf(core.CodeConflict, "node %q still has the data of %s, which its drain does not move",
+		node, english.Some(ids, 3)).WithObject(core.KindMember, node).
+		WithHint("`instar node drain %s -wait` says why. To leave without that data: instar cluster leave", node)
 }
 
 // transferTimeout is the timeout for another voter to become the leader.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/cluster"
+	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/feature/backup/restore"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/server"
@@ -229,7 +230,8 @@ func (d *Daemon) startCluster(ctx context.Context) (err error) {
 		State: d.state, Raft: raftMembers{d.store}, Mesh: m.mesh, Credentials: m.credentials, Registry: m.registry,
 		Record:    m.record,
 		DeadAfter: d.cfg.Membership.DeadAfter, NodeGrace: d.cfg.Membership.NodeGrace, Level: d.cfg.level(),
-		Now: d.wall.Now, Logger: d.log, CloseTraffic: d.departure().Close, CheckAddress: d.checkAddress,
+		Now: d.wall.Now, Logger: d.log, LeavingData: planning.LeavingData,
+		CloseTraffic: d.departure().Close, CheckAddress: d.checkAddress,
 		Artifacts: d.copies.Verified,
 	})
 	if err != nil {

@@ -114,6 +114,10 @@ func Drained(view *state.View, node string, now time.Time) (core.DrainView, erro
 		left[service] = cmp.Or(left[service], &core.DrainLeft{Service: service})
 		waits[service] = planning.DescribeMove(view, service, m.Drain)
 	}
+	for _, service := range planning.LeavingCopies(view, node) {
+		left[service] = cmp.Or(left[service], &core.DrainLeft{Service: service})
+		waits[service] = "a current copy of its volumes on another node"
+	}
 	pinned := planning.Pinned(view, node)
 	for _, service := range slices.Sorted(maps.Keys(left)) {
 		left[service].Pinned = pinned[service]
@@ -122,7 +126,10 @@ func Drained(view *state.View, node string, now time.Time) (core.DrainView, erro
 		}
 		out.Left = append(out.Left, *left[service])
 	}
-	out.Done = out.Drain != nil && len(out.Left) == 0
+	if out.Drain != nil {
+		out.Volumes, out.Keeps = planning.StayingVolumes(view, node), planning.OtherDataOn(view, node)
+		out.Done = len(out.Left) == 0 && (len(out.Volumes) == 0 || out.Drain.Interrupt)
+	}
 	return out, nil
 }
 

@@ -105,7 +105,7 @@ func (w *writer) describeMember() {
 	case before.Drain == nil && now.Drain != nil:
 		w.add(core.TopicMember, notable, about, "node %s is being drained by %s%s",
 			now.Name, now.Drain.By, withReason(now.Drain.Reason))
-	case before.Drain != nil && now.Drain == nil:
+	case before.Drain != nil && now.Drain == nil && now.State == core.MemberActive:
 		w.add(core.TopicMember, notable, about, "node %s takes instances again", now.Name)
 	}
 	if now.Drain != nil && now.Drain.Interrupt && (before.Drain == nil || !before.Drain.Interrupt) {

@@ -127,6 +127,7 @@ func (u commands) clusterLeave(c *cli.Context, api *client.Client) error {
 		return err
 	}
 	return u.Show(c, a, func() error {
+		u.SayWarnings(a.Warnings)
 		u.SayDone("the node has left its cluster; instard stops\n%s", after)
 		return nil
 	})
@@ -137,6 +138,7 @@ func (u commands) clusterRemove(c *cli.Context, api *client.Client, node string)
 	if err != nil {
 		return err
 	}
+	u.SayWarnings(a.Warnings)
 	return follow.Work{
 		Begun: node + " is being removed; its certificate is revoked\n  if the machine still runs, its proxies keep " +
 			"their last routes: remove it from load balancers, then run instard teardown there",

@@ -33,7 +33,7 @@ func (u commands) nodeDrainCommand() *cli.Command {
 				Name:  "interrupt",
 				Usage: "stop the instances that cannot move, after the others have left; -undo starts them again",
 			},
-			&cli.BoolFlag{Name: "wait", Usage: "wait until the node has no instances"},
+			&cli.BoolFlag{Name: "wait", Usage: "wait until the node is empty; fails if a volume cannot move"},
 			&cli.DurationFlag{Name: "timeout", Usage: "with -wait: how long to wait (exit code 3)", Value: 30 * time.Minute},
 		},
 		Action: connect.OneArgument("node", u.nodeDrain),
@@ -96,6 +96,10 @@ func (u commands) drainWait(c *cli.Context, api *client.Client, node string) err
 		case err == nil && v.Drain == nil:
 			return ui.Failed("node %s is not being drained: the drain was cancelled", node).
 				WithHint("instar node drain %s starts it again", node)
+		case err == nil && hasOnlyVolumes(&v) && !v.Drain.Interrupt:
+			return ui.Failed("%s", drainText(&v)).
+				WithHint("remove the cause, and the drain moves the data. If the node comes back with its disks: "+
+					"instar node drain %s -interrupt -wait", node)
 		case err == nil:
 			if text := drainText(&v); text != last && !ui.ForPrograms(c) {
 				u.Say("%s\n", text)
@@ -116,14 +120,28 @@ func (u commands) drainWait(c *cli.Context, api *client.Client, node string) err
 	}
 }
 
+// hasOnlyVolumes reports whether all that is left on a node are volumes that do not move.
+func hasOnlyVolumes(v *core.DrainView) bool { return len(v.Left) == 0 && len(v.Volumes) > 0 }
+
 // drainText is one line such as "node n2: 3 instances left: shop 2 (1 stopping), hello 1".
 func drainText(v *core.DrainView) string {
+	var data []string
+	for _, vol := range v.Volumes {
+		data = append(data, fmt.Sprintf("volume %s (%s)", core.VolumeID(vol.Service, vol.Name), vol.Reason))
+	}
+	data = append(data, v.Keeps...)
+
+	rest := "node " + v.Node + " is empty"
+	if len(data) > 0 {
+		rest = "node " + v.Node + " has no instances, and keeps " + table.Clean(english.And(data))
+	}
 	if len(v.Addresses) > 0 {
-		return "node " + v.Node + " is empty, but no other node has taken the address " + english.And(v.Addresses) + " yet"
+		return rest + ", but no other node has taken the address " + english.And(v.Addresses) + " yet"
 	}
-	if v.Done {
-		return "node " + v.Node + " is empty"
+	if v.Done || hasOnlyVolumes(v) {
+		return rest
 	}
+
 	all, parts := 0, make([]string, 0, len(v.Left))
 	for _, l := range v.Left {
 		all += l.Instances
