@@ -142,6 +142,7 @@ var rules = []rule{
 	checkFilters,         // and has the settings of the routes
 	checkRequests,        // a canary gets requests
 	checkTrafficTargets,  // the traffic targets can split and count requests
+	warnOfEffects,        // the plan says what happens to data and to access
 }
 
 // admitPlan is the stage admit. It adds the verdicts and warnings of the rules to the plan.

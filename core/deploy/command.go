@@ -107,6 +107,9 @@ func (e *Engine) UpdateService(
 		applied := core.Applied{Revision: change.Goal, Note: change.Note}
 		switch r := view.Rollout; {
 		case change.Note == "":
+			if s.asked.kind == kindRollback {
+				applied.Warnings = effectsOfRollback(tx, service, change.Goal)
+			}
 			applied.Rollouts = planning.NewWriter(e.now()).Advance(tx, view, change)
 		case r != nil && !r.Phase.Done() && r.LeadsTo() == change.Goal: // nothing to do, but the caller can follow it
 			applied.Rollouts = []string{r.ID()}

@@ -16,13 +16,15 @@ func (e *Engine) Delete(ctx context.Context, meta core.Meta, service string) (co
 	if err := identity.CallerOf(ctx).CheckScope(service); err != nil {
 		return core.Applied{}, err
 	}
+	var warnings []string
 	receipt, err := e.Update(ctx, meta, func(tx *state.Tx) error {
 		if _, exists := state.Services.Get(tx, service); !exists {
 			return ErrNoService(service)
 		}
+		warnings = EffectsOfDelete(tx, service)
 		return e.DeleteIn(ctx, tx, service)
 	})
-	return core.Applied{Receipt: receipt}, err
+	return core.Applied{Receipt: receipt, Warnings: warnings}, err
 }
 
 // DeleteIn deletes services in the transaction of a command, if that is admitted. It is the only way to delete one.

@@ -24,12 +24,13 @@ func (e *Engine) RemoveEnvironment(
 			return core.Applied{}, err
 		}
 		if services {
-			return core.Applied{}, e.DeleteEnvironmentIn(ctx, tx, &is)
+			warnings := EffectsOfDelete(tx, is.AllServices()...)
+			return core.Applied{Warnings: warnings}, e.DeleteEnvironmentIn(ctx, tx, &is)
 		}
 		state.Environments.Delete(tx, name)
 		return e.unpin(ctx, tx, meta, is.Services)
 	})
-	return core.Applied{Receipt: applied.Receipt, Rollouts: applied.Rollouts}, err
+	return core.Applied{Receipt: applied.Receipt, Rollouts: applied.Rollouts, Warnings: applied.Warnings}, err
 }
 
 // DeleteEnvironmentIn deletes an environment with its services in a transaction, like DeleteIn.

@@ -52,6 +52,12 @@ func (e *Engine) rollBackTogether(
 	if !exists {
 		return applied, errNoEnvironment(name)
 	}
+
+	effects := map[string][]string{} // by service, from the state before the rollback
+	for _, deploy := range newestDeploy(tx, &is) {
+		effects[deploy.Service] = effectsOfRollback(tx, deploy.Service, deploy.From)
+	}
+
 	w := planning.NewWriter(e.now())
 	back, err := changeBack(tx, w, &is, asked.requester.describe("rollback"), asked)
 	if err != nil {
@@ -77,6 +83,7 @@ func (e *Engine) rollBackTogether(
 	for _, service := range services {
 		svc, _ := state.Services.Get(tx, service)
 		applied.Rollouts = append(applied.Rollouts, core.RolloutID(service, svc.Rollouts))
+		applied.Warnings = append(applied.Warnings, effects[service]...)
 	}
 	return applied, nil
 }

@@ -164,6 +164,6 @@ func TestRollbackButtons(t *testing.T) {
 	p.seeNo("Restart")
 	p.seeNo("Roll back")
 	p.visit("services/mail")
-	p.click("Switch to r2")
-	p.see("Revision 2 has failed before", "SHOP_CRASH")
+	p.see("Restart", "never served")
+	p.seeNo("Switch to r2")
 }

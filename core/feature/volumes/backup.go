@@ -24,7 +24,7 @@ func (f *Feature) SaveForTransfer(tx *state.Tx, meta core.Meta, t *core.BackupTr
 // While no instance runs, it does not wait for a rollout, which may itself wait for the data. It writes nothing if it
 // returns CodeUnavailable; after another error, tx must not be committed.
 func (f *Feature) RestoreFetched(tx *state.Tx, meta core.Meta, backup string, t *core.BackupTransfer) (string, error) {
-	if err := checkTurn(tx, t.Service, state.VolumesAtRest(tx, t.Service)); err != nil {
+	if err := checkTurn(tx, t.Service, state.VolumesAtRest(tx, t.Service) || isRollingBack(tx, t.Service)); err != nil {
 		return "", err
 	}
 	if err := checkUsersCanStop(tx, &core.VolumeRestore{Service: t.Service, Volumes: t.Volumes}); err != nil {

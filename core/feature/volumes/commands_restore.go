@@ -18,7 +18,7 @@ func (f *Feature) RestoreVolumes(
 ) (core.VolumeRestore, error) {
 	var restore core.VolumeRestore
 	receipt, err := f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
-		if err := checkVolumesIdle(tx, service); err != nil {
+		if err := checkCanRestore(tx, service); err != nil {
 			return err
 		}
 		from, err := findVolumeSnapshot(tx, service, snapshot)
@@ -35,6 +35,21 @@ func (f *Feature) RestoreVolumes(
 		restore, err = deploy.FirstResult(ctx, f.Engine, receipt, state.VolumeRestores)
 	}
 	return restore, err
+}
+
+// checkCanRestore is checkVolumesIdle for a restore.
+func checkCanRestore(r state.Reader, service string) error {
+	if isRollingBack(r, service) {
+		return checkNoVolumeJob(r, service)
+	}
+	return checkVolumesIdle(r, service)
+}
+
+// isRollingBack reports whether a rollout waits until the old revision has started again. That may need the earlier
+// data, so a restore does not wait for such a rollout.
+func isRollingBack(r state.Reader, service string) bool {
+	current, _ := state.Rollouts.Get(r, deploy.CurrentRollout(r, service))
+	return current.Recreate && current.Phase == core.RolloutRollingBack
 }
 
 // restoreTo writes a restore, and the snapshot of the replaced data that is taken before it. begun is the rollout that
@@ -151,7 +166,7 @@ func (f *Feature) RollbackWithData(ctx context.Context, meta core.Meta, service 
 		if c.Begun != nil && saved != nil {
 			view.Data.Snapshot = saved
 		}
-		view.Data.Busy = state.VolumesBusy(tx, service)
+		view.Data.Busy, view.Data.Restoring = state.VolumesBusy(tx, service), true
 		return c, err
 	})
 	if err == nil && applied.Receipt.Replayed {
@@ -183,19 +198,10 @@ func hasStartedOnData(view *rollout.View) bool {
 	return !view.Rollout.Recreate || view.Rollout.Phase > core.RolloutProvisioning
 }
 
-// volumeSnapshotOfSwitch returns the snapshot of the latest rollout that has replaced a revision. Other snapshots of
-// that revision lack its last writes, so none of them is a substitute.
+// volumeSnapshotOfSwitch is deploy.SnapshotOfSwitch with an error if there is none.
 func volumeSnapshotOfSwitch(r state.Reader, service string, revision int) (core.VolumeSnapshot, error) {
-	var last core.Rollout
-	for _, past := range state.Rollouts.By(r, state.ByService, service) {
-		if past.From == revision && past.Number > last.Number {
-			last = past
-		}
-	}
-	for _, s := range state.VolumeSnapshots.By(r, state.ByService, service) {
-		if last.Number != 0 && s.Rollout == last.ID() && s.State == core.VolumeSaved {
-			return s, nil
-		}
+	if s := deploy.SnapshotOfSwitch(r, service, revision); s != nil {
+		return *s, nil
 	}
 	return core.VolumeSnapshot{}, core.Errorf(core.CodeNotFound, "no snapshot of the data that revision %d of %s has left",
 		revision, service).

@@ -49,7 +49,7 @@ func (s *step) freeData(selects func(volume string) bool, why string) bool {
 	case len(users) == 0:
 		s.guardData(s.service)
 		return true
-	case state.AnyShares(users), state.IsBeingFilled(s.tx, s.service):
+	case state.AnyShares(users), state.IsBeingFilled(s.tx, s.service), isRollingBack(s.tx, s.service):
 		s.stopUsers(users, why)
 	case exists && !svc.Deleting && deploy.CurrentRollout(s.tx, s.service) == "": // else they end without a request
 		s.replaceUsers(users, why)

@@ -126,6 +126,7 @@ func (u commands) checkpointRestore(c *cli.Context, api *client.Client, text str
 		rest, deleted = append(rest, follow.Deleted(api, back.Newer...)), back.Newer
 	}
 	err = u.Show(c, back, func() error {
+		u.SayWarnings(back.Warnings)
 		switch {
 		case back.Receipt.Seq == 0 && len(deleted) > 0:
 			u.Say("deleting %s\n", strings.Join(deleted, ", "))
@@ -168,6 +169,9 @@ func (u commands) printReturn(r *core.Return, deleteNewer bool) {
 		for _, line := range r.Plan.Services[i].Warnings {
 			u.Say("  %s %s: %s\n", u.Style.Warn("!"), r.Plan.Services[i].Service, table.Clean(line))
 		}
+	}
+	for _, line := range r.Warnings {
+		u.Say("  %s %s\n", u.Style.Warn("!"), table.Clean(line))
 	}
 	for _, v := range r.Replaced {
 		u.Say("  %s %s: value %d of secret %s is destroyed, so it gets the current value %d\n",

@@ -206,6 +206,9 @@ func (u commands) environmentRemove(c *cli.Context, api *client.Client, name str
 			return err
 		}
 		deleted = v.Environment.AllServices()
+		if v.Environment.CopyOf != "" && !ui.ForPrograms(c) {
+			u.Say("%s is a copy of %s: the data in its volumes is deleted with it\n", name, v.Environment.CopyOf)
+		}
 		if err := u.Confirm(c, fmt.Sprintf("Delete the services %s?", strings.Join(deleted, ", "))); err != nil {
 			return err
 		}

@@ -80,6 +80,9 @@ func (u commands) printSourcePlan(p *core.SourcePlan) error {
 	for _, service := range p.Prunes {
 		u.Say("%s   %s\n", u.Style.Bold(fmt.Sprintf("service %q", service)), u.Style.Bad("will be deleted"))
 	}
+	if len(p.Prunes) > 0 {
+		u.Say("a deleted service loses its instances and routes; its volumes stay\n")
+	}
 	if p.Action == core.ActionNone && p.Plan.Changes() {
 		u.Say("the cluster differs from the branch; `instar source sync %s` makes these changes:\n", p.Source)
 	}

@@ -79,6 +79,7 @@ func sayUnchanged(u *ui.UI, a *core.Applied) {
 }
 
 func sayVerdicts(u *ui.UI, a *core.Applied) {
+	u.SayWarnings(a.Warnings)
 	for i := range a.Policies {
 		if v := &a.Policies[i]; v.Level != core.PolicyObserves {
 			u.Say("%s %s\n", u.Style.Warn("!"), table.Clean(v.Sentence()))

@@ -81,7 +81,24 @@ func (c *Commands) PlanReturn(ctx context.Context, meta core.Meta, to core.Point
 	if err != nil {
 		return core.Return{}, err
 	}
-	return core.Return{Applied: core.Applied{Plan: &plan}, Seq: seq, Newer: newerThan(view, set), Replaced: replaced}, nil
+	applied := core.Applied{Plan: &plan, Warnings: warnOfData(view, set)}
+	return core.Return{Applied: applied, Seq: seq, Newer: newerThan(view, set), Replaced: replaced}, nil
+}
+
+// warnOfData says that the volumes of a set do not return with it.
+func warnOfData(r state.Reader, set core.Set) (warnings []string) {
+	for _, d := range set.Services {
+		for _, v := range d.Spec.Volumes {
+			switch vol, isKnown := state.Volumes.Get(r, v.ID(d.Name)); {
+			case !isKnown || v.From != "":
+			case vol.Exists() || v.Source != "":
+				warnings = append(warnings, "volume "+vol.ID()+" keeps its current data: a checkpoint has none")
+			default:
+				warnings = append(warnings, "volume "+vol.ID()+" was removed, and starts EMPTY: a checkpoint has no data")
+			}
+		}
+	}
+	return warnings
 }
 
 // ReturnOptions are the options of a return.
@@ -117,6 +134,7 @@ func (c *Commands) Return(
 	if !options.DeleteNewer || len(out.Newer) == 0 {
 		return out, nil
 	}
+	out.Warnings = deploy.EffectsOfDelete(c.State.View(), out.Newer...)
 	if meta.RequestID != "" {
 		meta.RequestID += "/delete"
 	}

@@ -5,7 +5,7 @@ import { followChanges } from './lib/live.js';
 import { Page } from './lib/page.js';
 import { restoreSession, session } from './lib/session.js';
 import { viewAt } from './routes.js';
-import { closeDialog } from './ui/dialog.js';
+import { closeQuestion } from './ui/dialog.js';
 import { shell } from './ui/shell.js';
 import { signInForm } from './views/sign-in.js';
 
@@ -15,7 +15,7 @@ let page;
 let stream;
 
 function openPage() {
-  closeDialog();
+  closeQuestion();
   page?.close();
   page = session.user && new Page(viewAt);
 }

@@ -56,3 +56,9 @@ export function servingPeriods(rollouts) {
   switches.sort((a, b) => a.from - b.from);
   return switches.map((period, i) => ({ ...period, to: switches[i + 1]?.from ?? Infinity }));
 }
+
+/** Whether the stored rollouts of a service show that a revision was tried, and has never had the traffic. */
+export function hasNeverServed(rollouts, revision) {
+  const tried = rollouts.filter(({ to }) => to === revision);
+  return tried.length > 0 && !tried.some((rollout) => rollout.switched_at) && !rollouts.some(({ from }) => from === revision);
+}

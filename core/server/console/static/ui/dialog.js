@@ -5,7 +5,7 @@ import { h } from '../lib/dom.js';
 import { SECOND } from '../lib/time.js';
 import { form, input, submit, Task } from './form.js';
 import { icon } from './icons.js';
-import { button, problem } from './parts.js';
+import { button, callout, problem } from './parts.js';
 
 const TOAST_TIME = 6 * SECOND;
 
@@ -15,6 +15,7 @@ const TOAST_TIME = 6 * SECOND;
  * @property {string} title
  * @property {string} effect What will happen.
  * @property {import('../lib/dom.js').Content} [details] A plan, or more fields.
+ * @property {boolean} [isResult] The change is made, and the dialog shows its warnings.
  * @property {'primary' | 'danger'} [kind]
  * @property {(options: import('../lib/api.js').Options, values: object) => Promise<object>} [send]
  * Gets the options for write(). Without it, the dialog only informs.
@@ -30,9 +31,10 @@ export function confirmChange(change) {
   const closed = new AbortController();
   const task = new Task(async (/** @type {Object<string, string>} */ values) => {
     if (!change.send) return;
-    const { note, receipt } = await change.send({ requestID, reason: values.reason, signal: closed.signal }, values);
+    const { note, receipt, warnings } = await change.send({ requestID, reason: values.reason, signal: closed.signal }, values);
     outcome = { text: note ?? (receipt?.seq ? `Done, as record ${receipt.seq} of the audit log.` : 'Accepted.'), until: Date.now() + TOAST_TIME };
     if (!closed.signal.aborted) closeDialog();
+    if (warnings) confirmChange({ label: change.label, title: change.title, effect: outcome.text, isResult: true, details: warnings.map((text) => callout('warn', text)) });
   });
   current = { change, task, requestID, closed };
 }
@@ -57,16 +59,22 @@ export function plannedButton(label, plan, kind) {
 }
 
 /** Closes the dialog, and stops repeating its request. */
-export function closeDialog() {
+function closeDialog() {
   current?.closed.abort();
   current = undefined;
   document.querySelector('dialog')?.close(); // returns the focus to the button
+}
+
+/** Closes the dialog, unless it shows the warnings of a result: a change may lead to another page. */
+export function closeQuestion() {
+  if (!current?.change.isResult) closeDialog();
 }
 
 /** The open dialog, if there is one. */
 export function dialog() {
   if (!current) return undefined;
   const { change, task, requestID } = current;
+  const dismiss = change.isResult ? 'Close' : 'Cancel';
   const rendered = (element) => element.open || element.showModal();
   return h('dialog', { key: requestID, 'aria-labelledby': 'dialog-title', rendered, oncancel: closeDialog },
     form('stack', task.run,
@@ -75,7 +83,7 @@ export function dialog() {
       change.details,
       change.send && input('Reason, for the audit log', 'reason', { maxlength: 300 }),
       problem(task.error),
-      h('div.row.end', button(task.isRunning ? 'Stop waiting' : 'Cancel', closeDialog),
+      h('div.row.end', button(task.isRunning ? 'Stop waiting' : dismiss, closeDialog),
         change.send && submit(change.label, task, change.kind))));
 }
 

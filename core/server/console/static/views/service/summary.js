@@ -4,7 +4,7 @@ import { get, list, optional } from '../../lib/api.js';
 import { h } from '../../lib/dom.js';
 import { bytes, dateTime, number, seconds } from '../../lib/format.js';
 import { canDeploy } from '../../lib/session.js';
-import { hasFailed } from '../../model/rollout.js';
+import { hasFailed, hasNeverServed } from '../../model/rollout.js';
 import { instanceTable, loadByInstance, newestRollouts, rolloutTable } from '../../ui/objects.js';
 import { ago, badge, card, code, columns, figures, link, padded } from '../../ui/parts.js';
 import { bands, revision } from '../../ui/revisions.js';
@@ -58,6 +58,7 @@ function revisionTable(service, rows, rollouts, environment) {
   function use({ number: to }) {
     if (to === service.active) return badge('active', 'good');
     if (to === service.revision) return badge('desired', 'info');
+    if (hasNeverServed(rollouts, to)) return badge('never served');
     const label = `${to < service.active ? 'Roll back' : 'Switch'} to r${to}`;
     return !environment && canDeploy(service.name) && rollbackButton(label, service.name, to);
   }
