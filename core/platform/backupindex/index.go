@@ -1,12 +1,14 @@
 // Package backupindex is the layout of instar's backups in a restic repository, which docs/backups.md describes for
 // users. Each part of a backup is a restic snapshot. The index is one more, and is saved last: without it, the parts
-// are no backup. Its tags repeat its summary, so that one call of restic lists all backups.
+// are no backup. Its tags repeat its summary, so that a list of backups opens none of them.
 package backupindex
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"regexp"
 	"slices"
 	"strconv"
@@ -15,6 +17,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/restic"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // The files in the snapshot of an index.
@@ -80,20 +83,46 @@ func Tags(s *core.BackupSummary) []string {
 	return tags
 }
 
-// Catalog has instar's snapshots in a repository.
+// Catalog has instar's snapshots in a repository, the oldest first.
 type Catalog []restic.Snapshot
 
-// List reads the catalog of a repository.
+// List reads the catalog of a repository. If it cannot read all of it, it returns the rest, and an error with
+// restic.ErrUnreadable. Only a whole catalog may decide what is deleted, or which backup is the newest (I16).
 func List(ctx context.Context, r *restic.Repository) (Catalog, error) {
-	return r.Snapshots(ctx, ownTag)
+	all, err := r.Snapshots(ctx, ownTag)
+	slices.SortStableFunc(all, func(a, b restic.Snapshot) int { return a.Time.Compare(b.Time) })
+	failure, _ := core.AsError(err)
+	if !errors.Is(err, restic.ErrUnreadable) || failure == nil {
+		return all, err
+	}
+
+	var names []string
+	for _, b := range Catalog(all).Backups("") {
+		names = append(names, b.Name)
+	}
+	if len(names) > 0 {
+		failure.Hint += ". A restore works with -from and the name of a backup: " + english.Some(names, 5)
+	}
+	return all, err
+}
+
+// ListFor is List for a Choice with this From. A name leaves nothing to choose, so a damaged file of another backup
+// does not prevent a restore.
+func ListFor(ctx context.Context, r *restic.Repository, from string) (Catalog, error) {
+	c, err := List(ctx, r)
+	if indexes, _ := c.Snapshots(from); len(indexes) > 0 && IsName(from) && errors.Is(err, restic.ErrUnreadable) {
+		return c, nil
+	}
+	return c, err
 }
 
 func isIndex(s *restic.Snapshot) bool { return slices.Contains(s.Tags, indexTag) }
 
-// Backups returns the backups of a cluster, the newest first; without an id, those of all clusters.
+// Backups returns the backups of a cluster, the newest first; without an id, those of all clusters. A backup also
+// lacks the parts that are not in the catalog.
 func (c Catalog) Backups(clusterID string) []core.BackupSummary {
-	all := []core.BackupSummary{}
-	for _, s := range c {
+	all, parts := []core.BackupSummary{}, c.partsByBackup()
+	for _, s := range slices.Backward(c) {
 		if !isIndex(&s) || clusterID != "" && s.Value("cluster-id") != clusterID {
 			continue
 		}
@@ -102,15 +131,17 @@ func (c Catalog) Backups(clusterID string) []core.BackupSummary {
 			at = s.Time
 		}
 		size, _ := strconv.ParseInt(s.Value("bytes"), 10, 64) // only shown
-		all = append(all, core.BackupSummary{
+		b := core.BackupSummary{
 			Name: s.Value("backup"), Cluster: s.Value("cluster"), ClusterID: s.Value("cluster-id"), Time: at,
 			Schedule: s.Value("schedule"), Services: s.Values("has"), Lacks: s.Values("lacks"), Bytes: size,
-		})
+		}
+		parts[b.Name].noteLostParts(&b, &s)
+		all = append(all, b)
 	}
-	slices.SortFunc(all, func(a, b core.BackupSummary) int {
+	slices.SortStableFunc(all, func(a, b core.BackupSummary) int {
 		return cmp.Or(b.Time.Compare(a.Time), strings.Compare(b.Name, a.Name))
 	})
-	// A new leader can have saved an index once more.
+	// A new leader can have saved an index once more. The later one counts.
 	return slices.CompactFunc(all, func(a, b core.BackupSummary) bool { return a.Name == b.Name })
 }
 
@@ -128,26 +159,13 @@ func (c Catalog) Snapshots(backups ...string) (indexes, parts []string) {
 	return indexes, parts
 }
 
-// Abandoned returns the names of a cluster's backups that have parts but no index, and are older than its newest one.
-func (c Catalog) Abandoned(clusterID string) (names []string) {
-	backups := c.Backups(clusterID)
-	for _, s := range c {
-		name := s.Value("backup")
-		if s.Value("cluster-id") == clusterID && len(backups) > 0 && IsName(name) && name < backups[0].Name &&
-			!slices.Contains(names, name) &&
-			!slices.ContainsFunc(backups, func(b core.BackupSummary) bool { return b.Name == name }) {
-			names = append(names, name)
-		}
-	}
-	return names
-}
-
 // Choice selects a backup.
 type Choice struct {
 	// From is a name, or a time in RFC 3339 for the newest backup up to it; empty: the newest one.
 	From      string
 	ClusterID string // empty: any. A name finds the backup of another cluster, too
 	Service   string // whose data it must have; empty: none
+	Volume    string // of Service, which it must not lack; empty: those that instar manages matter
 }
 
 // Choose returns the backup that a choice selects.
@@ -163,12 +181,21 @@ func (c Catalog) Choose(want Choice) (core.BackupSummary, error) {
 		return core.BackupSummary{}, core.Errorf(core.CodeInvalid, "%q is neither the name of a backup nor a time",
 			want.From).WithHint("examples: 20261228t030000z-k3f9, 2026-12-28T08:00:00Z")
 	}
-	for _, b := range c.Backups(want.ClusterID) {
+
+	candidates := slices.DeleteFunc(c.Backups(want.ClusterID), func(b core.BackupSummary) bool {
 		fits := want.From == "" || b.Name == want.From || isTime && !b.Time.Truncate(time.Second).After(until)
-		if fits && (want.Service == "" || slices.Contains(b.Services, want.Service)) {
+		return !fits || want.Service != "" && !slices.Contains(b.Services, want.Service)
+	})
+	parts := c.partsByBackup()
+	for _, b := range candidates {
+		if !want.isLackingIn(&b, parts[b.Name]) {
 			return b, nil
 		}
 	}
+	if len(candidates) > 0 {
+		return candidates[0], nil
+	}
+
 	if want.ClusterID != "" {
 		what += " of this cluster"
 	}
@@ -179,13 +206,44 @@ func (c Catalog) Choose(want Choice) (core.BackupSummary, error) {
 		WithHint("`instar backup list` lists the backups")
 }
 
+// isLackingIn reports whether a backup has other data of the service, but lacks the data that matters.
+func (want Choice) isLackingIn(b *core.BackupSummary, parts Catalog) bool {
+	name := volumeContent(core.VolumeID(want.Service, want.Volume))
+	if want.Volume != "" {
+		return slices.Contains(b.Lacks, name)
+	}
+
+	lacksSome := slices.ContainsFunc(b.Lacks, func(what string) bool { return strings.HasPrefix(what, name) })
+	return lacksSome && !parts.hasTag("service="+want.Service)
+}
+
 // Read returns the index of a backup.
-func Read(ctx context.Context, r *restic.Repository, name string) (backup core.Backup, err error) {
-	data, err := r.ReadLatest(ctx, "/"+IndexFile, indexTag, "backup="+name)
+func Read(ctx context.Context, r *restic.Repository, name string) (core.Backup, error) {
+	c, err := ListFor(ctx, r, name)
 	if err != nil {
+		return core.Backup{}, err
+	}
+	return c.Read(ctx, r, name)
+}
+
+// Read returns the index of a backup, as WithoutLostParts describes it.
+func (c Catalog) Read(ctx context.Context, r *restic.Repository, name string) (core.Backup, error) {
+	backup, err := c.ReadSaved(ctx, r, name)
+	return c.WithoutLostParts(backup), err
+}
+
+// ReadSaved returns the index of a backup as it was saved.
+func (c Catalog) ReadSaved(ctx context.Context, r *restic.Repository, name string) (backup core.Backup, err error) {
+	indexes, _ := c.Snapshots(name)
+	if len(indexes) == 0 {
+		return backup, core.Errorf(core.CodeNotFound, "the repository has no backup %s", name)
+	}
+	var data bytes.Buffer
+	if err := r.Dump(ctx, indexes[len(indexes)-1], "/"+IndexFile, &data); err != nil {
 		return backup, err
 	}
-	if err := json.Unmarshal(data, &backup); err != nil {
+
+	if err := json.Unmarshal(data.Bytes(), &backup); err != nil {
 		return backup, core.Errorf(core.CodeCorrupt, "the index of backup %s does not decode: %w", name, err)
 	}
 	if backup.Format != core.Format {

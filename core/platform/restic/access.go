@@ -2,6 +2,7 @@ package restic
 
 import (
 	"maps"
+	"net/url"
 	"path"
 	"regexp"
 	"slices"
@@ -34,6 +35,23 @@ func Redact(text string) string { return urlPassword.ReplaceAllString(text, "$1:
 func CredentialNames(address string) []string {
 	kind, _, _ := strings.Cut(address, ":")
 	return credentials[kind]
+}
+
+// addressWithLogin puts the credentials of a REST server into the address, unless that has some. restic reads their
+// variables only since 0.16.1.
+func (a *Access) addressWithLogin() string {
+	user, password := a.Env["RESTIC_REST_USERNAME"], a.Env["RESTIC_REST_PASSWORD"]
+	location, isREST := strings.CutPrefix(a.Address, "rest:")
+	if !isREST || user+password == "" {
+		return a.Address
+	}
+
+	server, err := url.Parse(location)
+	if err != nil || server.User != nil {
+		return a.Address
+	}
+	server.User = url.UserPassword(user, password)
+	return "rest:" + server.String()
 }
 
 // Validate returns an error if the access cannot be right.

@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
+	"time"
+	"unicode/utf8"
 
 	"github.com/instarhq/instar/core"
 )
@@ -20,6 +22,8 @@ var (
 	ErrNoRepository = errors.New("cannot open a repository")
 	// ErrWrongPassword is in the error of a call if no key of the repository fits.
 	ErrWrongPassword = errors.New("wrong password")
+	// ErrUnreadable is in the error of Snapshots if the store has a snapshot that restic cannot read.
+	ErrUnreadable = errors.New("the list of backups is incomplete")
 
 	errLocked = errors.New("the repository is locked")
 )
@@ -47,6 +51,9 @@ var finalRefusal = regexp.MustCompile(
 type messages struct {
 	lines                []string
 	vanished, unreadable int // files of a backup
+
+	dir   string    // in which restic runs
+	began time.Time // when it was started
 }
 
 func (m *messages) add(line []byte) {
@@ -54,14 +61,14 @@ func (m *messages) add(line []byte) {
 		Message string
 		Item    string
 		During  string
-		Error   struct{ Message string }
+		Error   fileError
 	}
 	text := string(line)
 	if json.Unmarshal(line, &structured) == nil {
 		text = cmp.Or(structured.Message, structured.Error.Message, "cannot read "+structured.Item)
 	}
 	if structured.Item != "" {
-		if _, err := os.Lstat(structured.Item); errors.Is(err, fs.ErrNotExist) && filepath.IsAbs(structured.Item) {
+		if m.hasVanished(structured.Item, structured.Error) {
 			m.vanished++
 		} else if structured.During != "scan" { // the scan only estimates the size
 			m.unreadable++
@@ -78,6 +85,33 @@ func (m *messages) add(line []byte) {
 	if len(m.lines) > 2*keptLines {
 		m.lines = slices.Delete(m.lines, keptLines, keptLines+1)
 	}
+}
+
+// fileError is why restic could not read a file. Newer versions give a message; 0.14 gives a number, or nothing.
+type fileError struct {
+	Message string
+	Err     json.RawMessage
+}
+
+// hasVanished reports whether restic could not read a file because a program has deleted it. The file can exist again
+// by now, like the journal of SQLite.
+func (m *messages) hasVanished(path string, cause fileError) bool {
+	var number syscall.Errno
+	if json.Unmarshal(cause.Err, &number) == nil {
+		return number == syscall.ENOENT
+	}
+	if strings.HasSuffix(cause.Message, syscall.ENOENT.Error()) {
+		return true
+	}
+	if strings.ContainsRune(path, utf8.RuneError) { // JSON has changed the name, so it cannot be looked up
+		return false
+	}
+
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(m.dir, path)
+	}
+	created, err := creationTime(path)
+	return errors.Is(err, fs.ErrNotExist) || cause.Message == "" && created.After(m.began)
 }
 
 // explain turns a failed run into an error with a code. It goes by the text, because 0.14 has one exit code for all.

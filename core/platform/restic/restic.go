@@ -15,7 +15,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
@@ -62,14 +61,13 @@ func (r *Repository) run(ctx context.Context, c call) error {
 	}
 	program, err := exec.LookPath("restic")
 	if err != nil {
-		return core.Errorf(core.CodeUnsupported, "the program restic is not installed").
-			WithHint("install restic 0.14 or newer on every node: apt-get install restic")
+		return Program{Version: NotInstalled}.Check(r.Address)
 	}
 	args := slices.Concat([]string{program}, r.options(), c.args)
 	if nice, err := exec.LookPath("nice"); err == nil && c.yields {
 		args = append([]string{nice, "-n", "5"}, args...)
 	}
-	var said messages
+	said := messages{dir: c.dir, began: time.Now()}
 	attempt, giveUp := context.WithCancel(ctx)
 	defer giveUp()
 	note := func(line []byte) {
@@ -89,7 +87,7 @@ func (r *Repository) run(ctx context.Context, c call) error {
 		return context.Cause(ctx)
 	case c.allowsVanished && cmd.ProcessState.ExitCode() == exitIncomplete && said.vanished > 0 && said.unreadable == 0:
 	case err != nil:
-		return r.explain(c.args[0], &said, err)
+		return r.blameProgram(ctx, r.explain(c.args[0], &said, err))
 	}
 	return nil
 }
@@ -114,8 +112,8 @@ func (r *Repository) environment() []string {
 	for name, value := range r.Env {
 		env = append(env, name+"="+value)
 	}
-	return append(env, "RESTIC_REPOSITORY="+r.Address, "RESTIC_PASSWORD="+r.Password, "RESTIC_KEY_HINT="+r.KeyHint,
-		"RESTIC_PROGRESS_FPS=1")
+	return append(env, "RESTIC_REPOSITORY="+r.addressWithLogin(), "RESTIC_PASSWORD="+r.Password,
+		"RESTIC_KEY_HINT="+r.KeyHint, "RESTIC_PROGRESS_FPS=1")
 }
 
 // read runs a command that changes nothing, and returns its output. It takes no lock, so it works with a stale lock

@@ -9,9 +9,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // Snapshot is a snapshot in a repository.
@@ -34,9 +38,58 @@ func (s *Snapshot) Values(key string) (values []string) {
 // Value returns the value of a tag that a snapshot has at most once.
 func (s *Snapshot) Value(key string) string { return strings.Join(s.Values(key), ",") }
 
-// Snapshots returns the snapshots with a tag.
+// SnapshotIDs returns the ids of all snapshots, also of those that cannot be read.
+func (r *Repository) SnapshotIDs(ctx context.Context) ([]string, error) {
+	out, err := r.read(ctx, "list", "snapshots")
+	isOther := func(line string) bool { return !idPattern.MatchString(line) }
+	return slices.DeleteFunc(strings.Split(string(out), "\n"), isOther), err
+}
+
+var idPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
+
+// Snapshots returns the snapshots with a tag. If some snapshot cannot be read, it returns the others, and an error with
+// ErrUnreadable (I16). restic itself omits such a snapshot, and exits with 0.
 func (r *Repository) Snapshots(ctx context.Context, tag string) ([]Snapshot, error) {
-	return readJSON[[]Snapshot](ctx, r, "snapshots", "--tag", tag)
+	ids, err := r.SnapshotIDs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all, err := readJSON[[]Snapshot](ctx, r, "snapshots")
+	if err != nil {
+		return nil, err
+	}
+
+	isRead := map[string]bool{}
+	for _, s := range all {
+		isRead[s.ID] = true
+	}
+	unread := slices.DeleteFunc(ids, func(id string) bool { return isRead[id] })
+
+	tagged := slices.DeleteFunc(all, func(s Snapshot) bool { return !slices.Contains(s.Tags, tag) })
+	return tagged, r.checkDeleted(ctx, unread)
+}
+
+// checkDeleted returns an error unless another process has just deleted the snapshots that restic did not read.
+func (r *Repository) checkDeleted(ctx context.Context, unread []string) error {
+	if len(unread) == 0 {
+		return nil
+	}
+	ids, err := r.SnapshotIDs(ctx)
+	if err != nil {
+		return err
+	}
+
+	var files []string
+	for _, id := range unread {
+		if slices.Contains(ids, id) {
+			files = append(files, "snapshots/"+id)
+		}
+	}
+	if len(files) == 0 {
+		return nil
+	}
+	return core.Errorf(core.CodeConflict, "%w: restic cannot read %s", ErrUnreadable, english.Some(files, 3)).
+		WithHint("try again later; if a file is damaged for good, move it out of the repository")
 }
 
 // Source is what Backup saves.
@@ -64,10 +117,8 @@ type Summary struct {
 // Backup makes a snapshot. It reads all files, because size and time do not show each change. It waits for the lock of
 // another process, until that is stale.
 func (r *Repository) Backup(ctx context.Context, s Source) (summary Summary, err error) {
-	for _, path := range s.Paths { // restic only warns
-		if _, err := os.Lstat(filepath.Join(s.Dir, path)); err != nil && s.Stream == nil {
-			return summary, err
-		}
+	if err := s.checkPaths(); err != nil {
+		return summary, err
 	}
 	out := &lines{each: func(line []byte) {
 		var m struct {
@@ -84,7 +135,10 @@ func (r *Repository) Backup(ctx context.Context, s Source) (summary Summary, err
 			s.Progress(m.Done, m.Total)
 		}
 	}}
-	args := []string{"backup", "--json", "--force", "--host", s.Host, "--tag", strings.Join(s.Tags, ",")}
+	args := []string{"backup", "--json", "--force", "--host", s.Host}
+	for _, tag := range s.Tags { // one argument for all could exceed the limit of the kernel
+		args = append(args, "--tag", tag)
+	}
 	if s.Stream != nil {
 		args = append(args, "--stdin", "--stdin-filename")
 	} else {
@@ -93,11 +147,23 @@ func (r *Repository) Backup(ctx context.Context, s Source) (summary Summary, err
 	c := call{
 		args: slices.Concat(args, s.Paths), dir: s.Dir, feed: s.Stream, stdout: out, yields: true, allowsVanished: s.Live,
 	}
-	err = r.runLocked(ctx, c, staleAfter)
-	if err == nil && summary.ID == "" {
-		err = errors.New("restic backup has named no snapshot")
+	if err := r.runLocked(ctx, c, staleAfter); err != nil {
+		return summary, err
 	}
-	return summary, err
+	if summary.ID == "" {
+		return summary, errors.New("restic backup has named no snapshot")
+	}
+	return summary, s.checkPaths() // files in them may vanish, but not the paths themselves
+}
+
+// checkPaths returns an error if a path does not exist. restic only warns.
+func (s *Source) checkPaths() error {
+	for _, path := range s.Paths {
+		if _, err := os.Lstat(filepath.Join(s.Dir, path)); err != nil && s.Stream == nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Restore writes a snapshot into an empty directory. After an error, files there can have wrong content. sparse needs
@@ -119,11 +185,6 @@ func (r *Repository) CanRestoreSparse(ctx context.Context) bool {
 // Dump writes a file of a snapshot, or a directory as a tar archive.
 func (r *Repository) Dump(ctx context.Context, id, path string, w io.Writer) error {
 	return r.run(ctx, call{args: []string{"dump", "--no-lock", "--", id, path}, stdout: w})
-}
-
-// ReadLatest returns a small file of the latest snapshot with all the tags.
-func (r *Repository) ReadLatest(ctx context.Context, path string, tags ...string) ([]byte, error) {
-	return r.read(ctx, "dump", "--tag", strings.Join(tags, ","), "latest", path)
 }
 
 // File is an entry of a snapshot.

@@ -3,11 +3,8 @@ package repository
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/platform/backupindex"
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
@@ -23,16 +20,13 @@ func (r *runner) check(ctx context.Context, job *core.BackupJob) error {
 	}
 	own := catalog.Backups(r.Node.ClusterID())
 	for _, summary := range own {
-		backup, err := backupindex.Read(ctx, repository, summary.Name)
+		backup, err := catalog.ReadSaved(ctx, repository, summary.Name)
 		if err != nil {
 			return err
 		}
-		_, ids := catalog.Snapshots(backup.Name)
-		for _, part := range backup.Parts {
-			if !slices.ContainsFunc(ids, func(id string) bool { return strings.HasPrefix(id, part.Snapshot) }) {
-				return core.Errorf(core.CodeCorrupt, "backup %s has lost the %s", backup.Name, part.Text()).
-					WithHint("make a new backup, then: instar backup remove %s", backup.Name)
-			}
+		if lost := catalog.WithoutLostParts(backup).Missing[len(backup.Missing):]; len(lost) > 0 {
+			return core.Errorf(core.CodeCorrupt, "backup %s has lost the %s", backup.Name, lost[0].What).
+				WithHint("make a new backup, then: instar backup remove %s", backup.Name)
 		}
 	}
 	job.Result = fmt.Sprintf("no errors in %s; %d %% of the data was read", english.Count(len(own), "backup"), job.Percent)

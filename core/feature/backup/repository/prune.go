@@ -8,63 +8,129 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/retention"
 	"github.com/instarhq/instar/core/platform/backupindex"
+	"github.com/instarhq/instar/core/platform/restic"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
-// Remove requests the deletion of a backup of this cluster, unless that is the newest complete one.
+// Remove requests the deletion of a backup of this cluster, unless no newer one replaces it.
 func (s *Service) Remove(ctx context.Context, meta core.Meta, name string) (core.BackupJobView, error) {
 	_, catalog, err := s.list(ctx)
 	if err != nil {
 		return core.BackupJobView{}, err
 	}
 	own := catalog.Backups(s.Node.ClusterID())
-	switch slices.IndexFunc(own, func(b core.BackupSummary) bool { return b.Name == name }) {
-	case -1:
+	if !slices.ContainsFunc(own, func(b core.BackupSummary) bool { return b.Name == name }) {
 		return core.BackupJobView{}, core.Errorf(core.CodeNotFound, "this cluster has no backup named %q", name).
 			WithHint("`instar backup list` lists the backups")
-	case slices.IndexFunc(own, func(b core.BackupSummary) bool { return len(b.Lacks) == 0 }):
-		return core.BackupJobView{}, core.Errorf(core.CodeConflict, "%s is the newest complete backup", name).
-			WithHint("make another one first: instar backup create")
 	}
+	if err := s.checkRemovable(catalog, name); err != nil {
+		return core.BackupJobView{}, err
+	}
+
 	job := s.newJob(meta, core.BackupPrune)
 	job.Backup = name
 	return s.request(ctx, meta, job)
 }
 
-// prune deletes the backup that a job names, or else the expired ones. The indexes go first, so that no backup is
-// listed whose parts are gone.
+// protectedBackups says, for each backup that must stay, what it is (I15).
+func (s *Service) protectedBackups(catalog backupindex.Catalog) map[string]string {
+	view, protected := s.State.View(), map[string]string{}
+	stored, _ := state.BackupRepository(view)
+	for _, vol := range dataVolumes(view) {
+		if name := catalog.NewestWith(s.Node.ClusterID(), vol.ID()); name != "" && !stored.Excludes(vol.ID()) {
+			protected[name] = "the newest backup that has volume " + vol.ID()
+		}
+	}
+
+	for _, b := range catalog.Backups(s.Node.ClusterID()) {
+		if len(b.Lacks) == 0 {
+			protected[b.Name] = "the newest complete backup"
+			break
+		}
+	}
+	return protected
+}
+
+func (s *Service) checkRemovable(catalog backupindex.Catalog, name string) error {
+	if what, isProtected := s.protectedBackups(catalog)[name]; isProtected {
+		return core.Errorf(core.CodeConflict, "%s is %s", name, what).
+			WithHint("make another one first: instar backup create")
+	}
+	return nil
+}
+
+// prune deletes the backup that a job names, or else the expired ones and what interrupted jobs have left. The indexes
+// go first, so that no backup is listed whose parts are gone.
 func (r *runner) prune(ctx context.Context, job *core.BackupJob) error {
-	repository, catalog, err := r.list(ctx)
+	repository, _, err := r.Node.Open(ctx)
 	if err != nil {
 		return err
 	}
-	stored, _ := state.BackupRepository(r.State.View())
-	names := []string{job.Backup}
-	if job.Backup == "" {
-		names = retention.Expired(stored.Schedules, catalog.Backups(r.Node.ClusterID()))
+	names, catalog, err := r.chooseDeletions(ctx, repository, job)
+	if err != nil {
+		return fmt.Errorf("nothing is deleted: %w", err)
 	}
-	indexes, parts := catalog.Snapshots(slices.Concat(names, catalog.Abandoned(r.Node.ClusterID()))...)
-	if len(names)+len(parts)+len(stored.Failing) == 0 {
+
+	indexes, parts := catalog.Snapshots(names...)
+	if job.Backup == "" {
+		var services []string
+		for _, vol := range dataVolumes(r.State.View()) {
+			services = append(services, vol.Service)
+		}
+		parts = append(parts, catalog.Abandoned(r.Node.ClusterID(), services)...)
+	}
+	if stored, _ := state.BackupRepository(r.State.View()); len(names)+len(parts)+len(stored.Failing) == 0 {
 		job.Result = "no backup has expired"
 		return nil
 	}
+
 	r.recent.Store(nil)
 	for _, ids := range [][]string{indexes, parts} {
-		if err := repository.Forget(ctx, ids); err != nil {
+		if err := forget(ctx, repository, ids); err != nil {
 			return err
-		}
-		// restic 0.14 exits with 0 if the store refuses to delete
-		left, err := backupindex.List(ctx, repository)
-		if err != nil {
-			return err
-		}
-		for _, s := range left {
-			if slices.Contains(ids, s.ID) {
-				return fmt.Errorf("the store has not deleted the snapshot %.8s", s.ID)
-			}
 		}
 	}
 	job.Result = "deleted " + english.Count(len(names), "backup")
 	return repository.Prune(ctx)
+}
+
+// chooseDeletions returns the names of the backups that a job deletes, and the catalog on which that is based.
+func (r *runner) chooseDeletions(
+	ctx context.Context, repository *restic.Repository, job *core.BackupJob,
+) ([]string, backupindex.Catalog, error) {
+	uncached := *repository
+	uncached.CacheDir = "" // the cache would hide that a backup which stays is damaged in the store
+	catalog, err := backupindex.List(ctx, &uncached)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	err = catalog.ReadOlderIndexes(ctx, repository, r.Node.ClusterID())
+	if job.Backup != "" { // this is also the way to remove a backup whose index cannot be read
+		return []string{job.Backup}, catalog, r.checkRemovable(catalog, job.Backup)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+
+	stored, _ := state.BackupRepository(r.State.View())
+	expired := retention.Expired(stored.Schedules, catalog.Backups(r.Node.ClusterID()))
+	protected := r.protectedBackups(catalog)
+	return slices.DeleteFunc(expired, func(name string) bool { return protected[name] != "" }), catalog, nil
+}
+
+// forget removes snapshots, and checks that they are gone: restic 0.14 exits with 0 if the store refuses to delete.
+func forget(ctx context.Context, repository *restic.Repository, ids []string) error {
+	if err := repository.Forget(ctx, ids); err != nil || len(ids) == 0 {
+		return err
+	}
+
+	left, err := repository.SnapshotIDs(ctx)
+	for _, id := range ids {
+		if slices.Contains(left, id) {
+			return fmt.Errorf("the store has not deleted the snapshot %.8s", id)
+		}
+	}
+	return err
 }

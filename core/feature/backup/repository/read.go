@@ -7,6 +7,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/backupindex"
@@ -17,6 +18,11 @@ import (
 type recentIndex struct {
 	address string
 	backup  core.Backup
+	listed  time.Time // when the repository had all its parts; zero: unknown
+}
+
+func (i *recentIndex) isOf(repository *restic.Repository, name string) bool {
+	return i != nil && i.address == repository.Address && i.backup.Name == name
 }
 
 func (s *Service) list(ctx context.Context) (*restic.Repository, backupindex.Catalog, error) {
@@ -36,34 +42,52 @@ type opened struct {
 }
 
 // open returns the backup that from and service select, as in a backupindex.Choice.
-func (s *Service) open(ctx context.Context, from, service string) (o opened, err error) {
-	repository, catalog, err := s.list(ctx)
+func (s *Service) open(ctx context.Context, from, service string) (opened, error) {
+	return s.openChoice(ctx, backupindex.Choice{From: from, Service: service})
+}
+
+func (s *Service) openChoice(ctx context.Context, want backupindex.Choice) (o opened, err error) {
+	o.repository, _, err = s.Node.Open(ctx)
 	if err != nil {
 		return o, err
 	}
-	chosen, err := catalog.Choose(backupindex.Choice{From: from, ClusterID: s.Node.ClusterID(), Service: service})
+	catalog, err := backupindex.ListFor(ctx, o.repository, want.From)
+	if err != nil {
+		return o, err
+	}
+
+	want.ClusterID = s.Node.ClusterID()
+	chosen, err := catalog.Choose(want)
 	if err != nil {
 		return o, err
 	}
 	indexes, _ := catalog.Snapshots(chosen.Name)
-	o.repository, o.index = repository, indexes[len(indexes)-1]
-	if recent := s.recent.Load(); recent != nil && recent.address == repository.Address &&
-		recent.backup.Name == chosen.Name {
-		o.Backup = recent.backup
-		return o, nil
+	o.index = indexes[len(indexes)-1]
+
+	index := recentIndex{address: o.repository.Address}
+	if recent := s.recent.Load(); recent.isOf(o.repository, chosen.Name) {
+		index.backup = recent.backup
+	} else {
+		index.backup, err = catalog.ReadSaved(ctx, o.repository, chosen.Name)
 	}
-	o.Backup, err = backupindex.Read(ctx, repository, chosen.Name)
-	if err == nil {
-		s.recent.Store(&recentIndex{address: repository.Address, backup: o.Backup})
+	if err != nil {
+		return o, err
 	}
-	return o, err
+
+	o.Backup = catalog.WithoutLostParts(index.backup)
+	if len(o.Missing) == len(index.backup.Missing) {
+		index.listed = s.now()
+	}
+	s.recent.Store(&index)
+	return o, nil
 }
 
 // indexFor is open for a restore. The request after a plan names the backup that was just read, and needs no restic.
 func (s *Service) indexFor(ctx context.Context, from, service string) (core.Backup, error) {
 	repository, _, err := s.Node.Open(ctx)
-	if recent := s.recent.Load(); err == nil && recent != nil && recent.address == repository.Address &&
-		recent.backup.Name == from && slices.Contains(recent.backup.Services, service) {
+	recent := s.recent.Load()
+	wasJustRead := err == nil && recent.isOf(repository, from) && s.now().Sub(recent.listed) < time.Minute
+	if wasJustRead && slices.Contains(recent.backup.Services, service) {
 		return recent.backup, nil
 	}
 	o, err := s.open(ctx, from, service)
@@ -95,11 +119,12 @@ func (o *opened) mounts() []mount {
 
 // openAt opens the backup for a path of the tree. It returns the path as a mount, without a snapshot if it is in none.
 func (s *Service) openAt(ctx context.Context, from, at string) (opened, mount, error) {
-	at, service := path.Clean("/" + at)[1:], ""
+	at, want := path.Clean("/" + at)[1:], backupindex.Choice{From: from}
 	if below, is := strings.CutPrefix(at, "volumes/"); is {
-		service, _, _ = strings.Cut(below, "/")
+		want.Service, below, _ = strings.Cut(below, "/")
+		want.Volume, _, _ = strings.Cut(below, "/")
 	}
-	o, err := s.open(ctx, from, service)
+	o, err := s.openChoice(ctx, want)
 	for _, m := range o.mounts() {
 		if below, is := strings.CutPrefix(at+"/", m.at+"/"); is {
 			return o, mount{at, m.snapshot, path.Join(m.dir, below)}, err
