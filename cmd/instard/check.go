@@ -17,9 +17,9 @@ func checkCommand() *cli.Command {
 	return &cli.Command{
 		Name: "check", Usage: "find what is missing or in the way on this machine",
 		UsageText: "instard check [-config FILE] [-o json] [-strict]",
-		Description: "Checks drivers, ports, cgroups, the clock, Docker, the firewall, SELinux, file systems and " +
-			"systemd units, and prints\n" +
-			"the commands that mend them. It changes nothing. The exit status is 1 if there is a problem.",
+		Description: "Checks drivers, ports, cgroups, the clock, Docker, the firewall, rsync, restic, SELinux, " +
+			"file systems and systemd units,\n" +
+			"and prints the commands that mend them. It changes nothing. The exit status is 1 if there is a problem.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{
 				Name: "config", Value: "/etc/instar/instard.hcl", Usage: "configuration `FILE`, or a directory of *.hcl files",

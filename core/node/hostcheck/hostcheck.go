@@ -89,6 +89,8 @@ func Run(ctx context.Context, node Node) []Finding {
 		{"docker", c.checkEngines},
 		{"firewall", c.checkFirewall},
 		{"names", c.checkNames},
+		{"rsync", c.checkRsync},
+		{"restic", c.checkRestic},
 		{"selinux", c.checkSELinux},
 		{"storage", c.checkStorage},
 		{"systemd", c.checkUnits},
