@@ -1,4 +1,5 @@
 # Installs the package on standard input. The arguments are deb or rpm, and its SHA-256.
+# It fails with the output "locked" if another program, such as unattended-upgrades, has locked the packages.
 folder=$(mktemp -d /var/tmp/instar-package-XXXXXXXX)
 trap 'rm -rf "$folder"' EXIT
 trap '' HUP PIPE
@@ -15,6 +16,7 @@ case $1 in
 esac
 # With its output in a file, the installation also completes if the connection ends.
 if ! flock -o /run/instar-setup.lock "$@" "$file" >"$folder/log" 2>&1; then
+  if grep -Eq "^dpkg: error: .* locked by |^error: can't create transaction lock.*temporarily" "$folder/log"; then echo locked; fi
   cat "$folder/log" >&2
   exit 1
 fi

@@ -9,9 +9,12 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"sync"
+	"time"
 
 	"github.com/instarhq/instar/cmd/instar/internal/remote"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 //go:embed install.sh
@@ -77,15 +80,42 @@ func (o *offer) check() error {
 	return nil
 }
 
+// lockPatience is how long an installation waits for another one. A new machine often begins with its updates.
+const lockPatience = 15 * time.Minute
+
 func (s *session) install(ctx context.Context, m *machine) error {
+	return repeatWhileLocked(ctx, func() (string, error) { return s.installOnce(ctx, m) }, func() {
+		s.Say("%s: another program has locked the package database; waiting up to %.0f minutes\n",
+			m.name, lockPatience.Minutes())
+	})
+}
+
+// repeatWhileLocked repeats a run of installScript. It calls announce before the first pause.
+func repeatWhileLocked(ctx context.Context, run func() (string, error), announce func()) error {
+	deadline, pause := time.Now().Add(lockPatience), retry.Backoff{First: time.Second, Most: 30 * time.Second}
+	announce = sync.OnceFunc(announce)
+	for {
+		out, err := run()
+		if out != "locked\n" || time.Now().After(deadline) {
+			return err
+		}
+
+		announce()
+		if err := pause.Wait(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+func (s *session) installOnce(ctx context.Context, m *machine) (string, error) {
 	file, err := os.Open(s.file.path)
 	if err != nil {
-		return fmt.Errorf("read the package: %w", err)
+		return "", fmt.Errorf("read the package: %w", err)
 	}
 	defer func() { _ = file.Close() }() // only read
+
 	defer s.Waiting("the installation on " + m.name)()
-	_, err = s.shell.Run(ctx, m.destination, remote.Script{
+	return s.shell.Run(ctx, m.destination, remote.Script{
 		Title: "install the package", Text: installScript, Args: []string{s.file.format, s.file.sha256}, Input: file,
 	})
-	return err
 }
