@@ -97,6 +97,7 @@ const (
 	ProblemVolumeLost       ProblemCode = "volume_lost"
 	ProblemVolumeSource     ProblemCode = "volume_source"
 	ProblemVolumeSnapshot   ProblemCode = "volume_snapshot"
+	ProblemDataSetAside     ProblemCode = "data_set_aside"
 	ProblemCopyStale        ProblemCode = "copy_stale"
 	ProblemCopyMissing      ProblemCode = "copy_missing"
 	ProblemArtifactCopies   ProblemCode = "artifact_copies"

@@ -80,8 +80,8 @@ type Volume struct {
 	Name    string `json:"name"`
 	Node    string `json:"node"`
 	Source  string `json:"source,omitempty"` // as declared; empty: a directory that instar manages
-	// Number increases when a removed volume is created again. Each node deletes its directories with numbers up to
-	// Removed.
+	// Number increases when the volume gets another node, or is created again. Nodes delete their directories with
+	// numbers up to Removed.
 	Number  int       `json:"number"`
 	Removed int       `json:"removed,omitempty"`
 	Created time.Time `json:"created"`
@@ -96,6 +96,8 @@ type Volume struct {
 	// Arrives names the move that has brought the data. Its node gives the directory of that move the volume's number.
 	// Since level 10.
 	Arrives string `json:"arrives,omitempty"`
+	// Past is set if the volume has moved or failed over. Since level 11.
+	Past *VolumePast `json:"past,omitempty"`
 }
 
 // VolumeHistory has the earlier names of a volume, the oldest first. The data is under one of them until its node has
@@ -190,14 +192,16 @@ type VolumeSnapshot struct {
 	NotFrozen string   `json:"not_frozen,omitempty"`
 	// Transfer is the id of the BackupTransfer that sends it. It is removed when that has ended. Since level 10.
 	Transfer string `json:"transfer,omitempty"`
-	// Abandoned: it is the data that a failover has left on the former node. Since level 10.
+	// Abandoned: a failover has left the data on the former node, or a node has set it aside. Since level 10.
 	Abandoned bool `json:"abandoned,omitempty"`
+	// Purpose is empty before level 11; EffectivePurpose always has one.
+	Purpose SnapshotPurpose `json:"purpose,omitempty"`
 }
 
 // VolumeCopy is one volume in a snapshot.
 type VolumeCopy struct {
 	Name   string `json:"name"`
-	Number int    `json:"number"` // of the copied volume
+	Number int    `json:"number"` // of the copied volume; 0: a node has found the data
 	Files  int64  `json:"files,omitempty"`
 	Bytes  int64  `json:"bytes,omitempty"` // in files, without holes
 }
@@ -215,14 +219,6 @@ const VolumesDriver = "instar-volumes"
 // Key identifies the snapshot among the artifacts of a cluster's snapshot.
 func (s *VolumeSnapshot) Key() Digest {
 	return DigestBytes([]byte("snapshot of volumes " + s.ID() + " " + s.Created.UTC().Format(time.RFC3339Nano)))
-}
-
-// ReasonBeforeRestore begins the Reason of the snapshot that is taken before a restore.
-const ReasonBeforeRestore = "before the return to snapshot "
-
-// PrecedesRestore reports whether the snapshot has the data that a restore replaces.
-func (s *VolumeSnapshot) PrecedesRestore() bool {
-	return strings.HasPrefix(s.Reason, ReasonBeforeRestore)
 }
 
 // Has reports whether a volume is in the snapshot.
@@ -302,6 +298,10 @@ type VolumeStatus struct {
 	NotFrozen string    `json:"not_frozen,omitempty"`
 	// Progress is that of a move. Since level 10.
 	Progress *VolumeProgress `json:"progress,omitempty"`
+	// Found says why the node has set data aside. The leader lists that as the snapshot Job. Since level 11.
+	Found string `json:"found,omitempty"`
+	// DiskFails is that of a VolumeReplica. Since level 11.
+	DiskFails bool `json:"disk_fails,omitempty"`
 }
 
 // VolumeStatusID is the id of a VolumeStatus: "n1/redis/r12".

@@ -84,6 +84,8 @@ type VolumeReplica struct {
 	State   ReplicaState `json:"state"`
 	// Silent is when the leader found that Source does not answer; zero: it answers.
 	Silent time.Time `json:"silent,omitzero"`
+	// DiskFails: the copy is not current because the disk of Node is full or cannot be written. Since level 11.
+	DiskFails bool `json:"disk_fails,omitempty"`
 }
 
 // VolumeReplicaID is the id of a copy: "db/n2".

@@ -24,7 +24,7 @@ func SnapshotWay(r Reader, spec *core.Spec, selects func(volume string) bool) co
 func describeSnapshots(r Reader, vol *core.Volume) (next core.SnapshotWay, last *core.VolumeSnapshot) {
 	for _, s := range VolumeSnapshots.By(r, ByService, vol.Service) {
 		isNewer := last == nil || s.Taken.After(last.Taken)
-		if s.Has(vol.Name) && !s.Abandoned && isNewer && WithLoss(r, s).State == core.VolumeSaved {
+		if s.Has(vol.Name) && !s.IsSetAside() && isNewer && WithLoss(r, s).State == core.VolumeSaved {
 			last = &s
 		}
 	}

@@ -124,8 +124,8 @@ func WithLoss(r Reader, s core.VolumeSnapshot) core.VolumeSnapshot {
 	return s
 }
 
-// NewestVolumeSnapshot returns the saved snapshot of a service's volumes that a backup needs: the newest one. The
-// snapshot before a restore has data that an operator has rejected, so it counts only if there is no other.
+// NewestVolumeSnapshot returns the saved snapshot of a service's volumes that a backup needs: the newest one. It is
+// never data that was set aside, or that a restore has replaced.
 func NewestVolumeSnapshot(r Reader, service string) (core.VolumeSnapshot, bool) {
 	return NewestSnapshotWith(r, service)
 }
@@ -133,18 +133,29 @@ func NewestVolumeSnapshot(r Reader, service string) (core.VolumeSnapshot, bool) 
 // NewestSnapshotWith is NewestVolumeSnapshot among the snapshots that have all of some volumes.
 func NewestSnapshotWith(r Reader, service string, volumes ...string) (newest core.VolumeSnapshot, there bool) {
 	for _, s := range VolumeSnapshots.By(r, ByService, service) {
-		if s.Abandoned || slices.ContainsFunc(volumes, func(name string) bool { return !s.Has(name) }) {
+		lacksOne := slices.ContainsFunc(volumes, func(name string) bool { return !s.Has(name) })
+		if lacksOne || isRejected(r, &s) {
 			continue
 		}
-		isBetter := !s.Taken.Before(newest.Taken)
-		if there && s.PrecedesRestore() != newest.PrecedesRestore() {
-			isBetter = newest.PrecedesRestore()
-		}
-		if isBetter && WithLoss(r, s).State == core.VolumeSaved {
+		if !s.Taken.Before(newest.Taken) && WithLoss(r, s).State == core.VolumeSaved {
 			newest, there = s, true
 		}
 	}
 	return newest, there
+}
+
+// isRejected reports whether the service went on with other data than that of a snapshot. One from before the latest
+// restore may have the damage that the restore has removed.
+func isRejected(r Reader, s *core.VolumeSnapshot) bool {
+	if s.IsSetAside() {
+		return true
+	}
+
+	restore, _ := VolumeRestores.Get(r, s.Service)
+	if restore.State != core.VolumeRestored || VolumeSnapshotName(&restore) == s.ID() {
+		return false
+	}
+	return s.Created.Before(restore.Created) && slices.ContainsFunc(restore.Volumes, s.Has)
 }
 
 // IsSharedVolume reports whether several instances may use a volume at the same time.

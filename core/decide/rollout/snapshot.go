@@ -87,6 +87,7 @@ func (p *planner) newSnapshot(r *core.Rollout) *core.VolumeSnapshot {
 	s := &core.VolumeSnapshot{
 		Format: core.Format, Service: r.Service, Name: RolloutSnapshot(r), Revision: r.From, Rollout: r.ID(),
 		Reason: fmt.Sprintf("before revision %d", r.To), State: core.VolumeWaiting, Created: p.now,
+		Purpose: core.PurposeRollout,
 	}
 	for n := 2; slices.Contains(p.v.Data.Names, s.Name); n++ { // a deleted service has left a snapshot with this name
 		s.Name = fmt.Sprintf("%s-%d", RolloutSnapshot(r), n)

@@ -15,7 +15,7 @@ func (f *Feature) SaveForTransfer(tx *state.Tx, meta core.Meta, t *core.BackupTr
 	if err != nil {
 		return "", err
 	}
-	s.Transfer = t.ID()
+	s.Transfer, s.Purpose = t.ID(), core.PurposeBackup
 	state.VolumeSnapshots.Put(tx, s.ID(), s)
 	return s.Name, nil
 }

@@ -120,7 +120,7 @@ func (f *Feature) restoreTo(
 	var saved *core.VolumeSnapshot
 	if len(replaced) > 0 {
 		s := f.newVolumeSnapshot(tx, meta, from.Service, replaced)
-		s.Reason = core.ReasonBeforeRestore + from.Name
+		s.Reason, s.Purpose = core.ReasonBeforeRestore+from.Name, core.PurposeUndo
 		if begun != nil {
 			s.Rollout = begun.ID()
 			if name := rollout.RolloutSnapshot(begun); state.VolumeSnapshots.Seq(tx,

@@ -9,6 +9,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 )
 
 // SaveVolumes requests a snapshot of volumes of a service; without names, of all. core.SnapshotWay describes how the
@@ -156,9 +157,12 @@ func (f *Feature) newVolumeSnapshot(
 	svc, _ := state.Services.Get(r, service)
 	s := core.VolumeSnapshot{
 		Format: core.Format, Service: service, Node: vols[0].Node, Revision: svc.Active, By: meta.Principal,
-		Reason: meta.Reason,
-		State:  core.VolumeWaiting, Created: now,
+		Reason: meta.Reason, Purpose: core.PurposeByHand, State: core.VolumeWaiting, Created: now,
 	}
+	if meta.Principal == loop.Principal {
+		s.Purpose = core.PurposeSchedule
+	}
+
 	s.Name = freeSnapshotName(r, service, now)
 	for i := range vols {
 		s.Volumes = append(s.Volumes, core.VolumeCopy{Name: vols[i].Name, Number: vols[i].Number})

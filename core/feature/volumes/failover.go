@@ -286,7 +286,7 @@ func (s *step) abandonData(m *core.VolumeMove, service string) {
 	svc, _ := state.Services.Get(s.tx, service)
 	v := core.VolumeSnapshot{
 		Format: core.Format, Service: service, Name: freeSnapshotName(s.tx, service, s.now), Node: m.From,
-		Revision: svc.Active, By: m.By, Reason: "left by the failover to " + m.To,
+		Revision: svc.Active, By: m.By, Reason: "left by the failover to " + m.To, Purpose: core.PurposeAbandoned,
 		State: core.VolumeAbandoned, Abandoned: true, Created: s.now, Taken: cmp.Or(m.Failover.Silent, s.now),
 	}
 	for _, name := range m.Volumes {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/loop"
 )
 
 // step advances the snapshots and the restore of one service in one transaction. It reads only objects of the store.
@@ -155,62 +154,4 @@ func (s *step) advanceRestore(r *core.VolumeRestore) {
 	}
 	state.VolumeRestores.Put(s.tx, s.service, *r)
 	s.tx.Describe(stateVerbs[r.State], reason)
-}
-
-// volumeSnapshotKind says what has asked for a snapshot. Each kind has its own retention.
-type volumeSnapshotKind int
-
-const (
-	byUser volumeSnapshotKind = iota
-	byRollout
-	bySchedule
-)
-
-func kindOf(v *core.VolumeSnapshot) volumeSnapshotKind {
-	switch {
-	case v.Rollout != "":
-		return byRollout
-	case v.By == loop.Principal:
-		return bySchedule
-	}
-	return byUser
-}
-
-// prune deletes the oldest snapshots of rollouts, the oldest ones of schedules, and the failed snapshots that are older
-// than a successful one of these. Successful snapshots of users stay until a user deletes them.
-func (s *step) prune(all []core.VolumeSnapshot) {
-	limit, newer := s.volumeSnapshotLimit(), map[volumeSnapshotKind]int{}
-	for _, v := range slices.Backward(all) {
-		if v.Abandoned { // it may have the only copy of some writes
-			continue
-		}
-		kind := kindOf(&v)
-		old := newer[kind] >= limit || len(newer) > 0 && v.State == core.VolumeFailed
-		if v.Transfer != "" { // it is only there for the upload of a backup
-			old = !isBeingSent(s.tx, &v)
-		} else if kind != byUser && state.WithLoss(s.tx, v).State == core.VolumeSaved {
-			newer[kind]++
-		}
-		_, needed := state.RestoreUsing(s.tx, &v)
-		if old && !needed && (v.State == core.VolumeSaved || v.State == core.VolumeFailed) {
-			v.State = core.VolumeRemoving
-			state.VolumeSnapshots.Put(s.tx, v.ID(), v)
-		}
-	}
-}
-
-// volumeSnapshotLimit returns how many snapshots of rollouts are kept, and how many of schedules.
-func (s *step) volumeSnapshotLimit() int {
-	svc, _ := state.Services.Get(s.tx, s.service)
-	rev, _ := state.Revisions.Get(s.tx, core.RevisionID(s.service, svc.Revision))
-	keep := 0
-	for i := range rev.Spec.Volumes {
-		if v := &rev.Spec.Volumes[i]; v.Snapshot {
-			keep = max(keep, v.KeepSnapshots)
-		}
-	}
-	if keep == 0 {
-		return core.DefaultKeptSnapshots
-	}
-	return keep
 }

@@ -82,9 +82,17 @@ func whyUnsaved(r state.Reader, vol *core.Volume) string {
 	case !state.CanSnapshot(r, vol):
 		return "is shared, and instar copies shared volumes only when all nodes are upgraded"
 	case !slices.ContainsFunc(s.Volumes, isCopy):
-		return "has no snapshot; take one with `instar volume snapshot " + vol.Service + "`"
+		return "has no snapshot" + sinceRestore(r, vol) + "; take one with `instar volume snapshot " + vol.Service + "`"
 	}
 	return ""
+}
+
+func sinceRestore(r state.Reader, vol *core.Volume) string {
+	restore, _ := state.VolumeRestores.Get(r, vol.Service)
+	if restore.State != core.VolumeRestored {
+		return ""
+	}
+	return " since its restore"
 }
 
 func notCopied(source string) string {
