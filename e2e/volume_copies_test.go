@@ -73,6 +73,9 @@ func failsOverByHand(r *replicated, system, method string) {
 	r.awaitCopies()
 	r.says("old   by "+method, "status")
 	r.t.Log(r.must("volume", "show", "db/data"), r.must("volume", "snapshot", "list", "db"))
+	if list := r.must("volume", "snapshot", "list", "db"); strings.Contains(list, "set aside:") {
+		r.t.Errorf("ordinary moves and restores have left data behind:\n%s", list)
+	}
 	r.must("service", "delete", "db", "-yes", "-wait")
 	r.must("volume", "remove", "db/data", "-yes")
 	r.awaitNoData(home)
@@ -106,16 +109,22 @@ func isNeverSilent(r *replicated) {
 	}
 	hasMetric(holder, `instar_volume_copy_age_seconds{service="db"} `)
 
-	ballast := r.volumes(holder, "ballast")
-	execute(r.t, "fallocate", "-l", "440M", ballast)
+	full, third := holder, 3-home-holder
+	for _, i := range []int{third, full} {
+		execute(r.t, "fallocate", "-l", "440M", r.volumes(i, "ballast"))
+	}
 	r.says("is behind", "status")
 	r.says("no room for a copy", "volume", "show", "db/data")
 	r.says("data needs a current copy", "policy", "violations")
 	leader, err := r.Leader(r.ctx)
 	failOn(r.t, err)
 	hasMetric(leader, `instar_volume_copies_current{service="db"} 1`)
-	failOn(r.t, os.Remove(ballast))
-	r.awaitCopies()
+
+	// The copy moves to the disk that has room.
+	failOn(r.t, os.Remove(r.volumes(third, "ballast")))
+	_, holder = r.awaitCopies()
+	r.awaitNoData(full)
+	failOn(r.t, os.Remove(r.volumes(full, "ballast")))
 
 	failOn(r.t, r.hosts.Isolate(r.ctx, holder+1))
 	r.says("is unreachable", "volume", "show", "db/data")

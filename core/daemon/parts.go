@@ -52,6 +52,7 @@ func (d *Daemon) parts() []part {
 		{"leader", everyNode, d.startLeader, nil},
 		{"links", everyNode, d.startLinks, nil},
 		{"copies of volumes", memberOnly, d.startVolumeCopies, nil},
+		{"former data of volumes", everyNode, d.startVolumeSweep, nil},
 		{"output of instances", everyNode, d.startOutput, nil},
 		{"agent", everyNode, d.startAgent, nil},
 		{"floating addresses", memberOnly, d.startAddresses, d.stopAddresses},

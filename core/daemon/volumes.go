@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"errors"
+	"net"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/node/fence"
@@ -40,19 +41,34 @@ func (d *Daemon) leaveFences() {
 	}
 }
 
-// startVolumeCopies answers the nodes that fetch volumes from this one, and keeps its copies of theirs.
+// startVolumeCopies answers the nodes that fetch volumes from this one.
 func (d *Daemon) startVolumeCopies(context.Context) error {
 	dir, logger := volumedir.Dir(d.volumesConfig().Dir), d.log.Named("volumes")
 	d.volumes = &volumecopy.Exchange{
 		Node: d.cfg.Node, Dir: dir, State: d.state, Current: d.current, Layer: d.mesh.Protocol(mesh.Volume), Logger: logger,
 	}
-	d.replicas = replica.New(replica.Config{
-		Node: d.cfg.Node, Dir: dir, State: d.state, Current: d.current, Dial: d.volumes.DialReplicas,
-		Agent: d.managingAgent, Bandwidth: d.cfg.VolumeBandwidth, Logger: logger,
-	})
+	d.replicas = d.newReplicas(d.volumes.DialReplicas)
 	d.volumes.Replicas = d.replicas.Serve
 	d.features.Volumes.Disks, d.features.Volumes.Holders = d.volumes, d.replicas // the API starts later
 	d.background("transfers of volumes", d.volumes.Run)
+	return nil
+}
+
+func (d *Daemon) newReplicas(dial func(context.Context, string) (net.Conn, error)) *replica.Node {
+	return replica.New(replica.Config{
+		Node: d.cfg.Node, Dir: volumedir.Dir(d.volumesConfig().Dir), State: d.state, Current: d.current, Dial: dial,
+		Agent: d.managingAgent, Bandwidth: d.cfg.VolumeBandwidth, Logger: d.log.Named("volumes"),
+	})
+}
+
+// startVolumeSweep keeps the copies of this node, and sweeps its former data. After a restore, a standalone node may
+// have such data, too.
+func (d *Daemon) startVolumeSweep(context.Context) error {
+	if d.replicas == nil {
+		d.replicas = d.newReplicas(func(context.Context, string) (net.Conn, error) {
+			return nil, errors.New("this node is not a member of a cluster")
+		})
+	}
 	d.background("copies of volumes", func(ctx context.Context) error { return d.state.RunUnfrozen(ctx, d.replicas.Run) })
 	return nil
 }

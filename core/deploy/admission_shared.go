@@ -35,7 +35,7 @@ func checkSharedVolumes(r state.Reader, p *proposal) error {
 		if !isReplacing(*s) {
 			continue
 		}
-		if err := cmp.Or(c.checkBorrowed(s), c.checkLent(s), c.checkOneNode(s)); err != nil {
+		if err := cmp.Or(c.checkBorrowed(s), c.checkLent(s), c.checkOneNode(s), c.checkOwnNode(s)); err != nil {
 			return err
 		}
 		c.warnOfSameNames(s)
@@ -194,6 +194,32 @@ func (c *sharing) checkOneNode(s *proposed) error {
 		}
 	}
 	return c.checkCommonNode(s, group, &home)
+}
+
+// checkOwnNode refuses a service whose own volumes are on two nodes. A failover leaves the unused ones behind.
+func (c *sharing) checkOwnNode(s *proposed) error {
+	var volumes []core.Volume
+	for _, v := range s.spec.Volumes {
+		vol, _ := state.Volumes.Get(c.r, v.ID(s.name))
+		_, isUsed := state.ServingSpec(c.r, s.name).Volume(v.Name)
+		switch {
+		case !vol.Exists() || !v.StaysOnNode():
+		case isUsed:
+			volumes = slices.Insert(volumes, 0, vol)
+		default:
+			volumes = append(volumes, vol)
+		}
+	}
+
+	for _, vol := range volumes {
+		if home := &volumes[0]; vol.Node != home.Node {
+			return errSharing(s.name, "service %q needs its volumes on one node, but %s is on %s, and %s on %s",
+				s.name, home.ID(), home.Node, vol.ID(), vol.Node).
+				WithHint("while node %s runs: `instar volume move %s -to %s`; to give up that data: `instar volume remove %s`",
+					vol.Node, s.name, home.Node, vol.ID())
+		}
+	}
+	return nil
 }
 
 // checkCommonNode refuses a service that could run somewhere, but not with its group. home is a volume of the group, if

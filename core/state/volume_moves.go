@@ -48,3 +48,9 @@ func ManagedVolumesOn(r Reader, node string) (services []string) {
 	}
 	return services
 }
+
+// HasLostSource reports whether a move has failed after its first copy, and the node of the volumes is at least in the
+// given state. Then that copy may be the last data.
+func HasLostSource(r Reader, m *core.VolumeMove, least core.NodeState) bool {
+	return m.State == core.VolumeFailed && !m.Ready.IsZero() && WhyUnavailable(r, m.From, least) != ""
+}

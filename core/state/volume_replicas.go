@@ -104,25 +104,28 @@ func (g *Replicated) Replicas(r Reader) (all []core.VolumeReplica) {
 
 // ReportReplica is how the node of a copy asks the leader to change its state. A node may not write the copy itself,
 // which gives it the right to the data.
-func ReportReplica(tx *Tx, replica *core.VolumeReplica, now core.ReplicaState, at time.Time) {
+func ReportReplica(tx *Tx, replica *core.VolumeReplica, now core.ReplicaState, diskFails bool, at time.Time) {
 	id, job := replicaReport(tx, replica)
-	if replica.State != now && VolumeStatuses.Seq(tx, id) == 0 {
+	diskFails = diskFails && HasLevel(tx, core.LevelKeeping)
+	hasChanged := replica.State != now || replica.DiskFails != diskFails
+	if hasChanged && VolumeStatuses.Seq(tx, id) == 0 {
 		VolumeStatuses.Put(tx, id, core.VolumeStatus{
 			Format: core.Format, Node: replica.Node, Service: replica.Service, Job: job, State: core.VolumeState(now), At: at,
+			DiskFails: diskFails,
 		})
 	}
 }
 
 // TakeReplicaReport deletes the report about a copy, and returns the copy's state with it. It ignores a report from
 // before a change of the copy, which the node then repeats.
-func TakeReplicaReport(tx *Tx, replica *core.VolumeReplica) core.ReplicaState {
+func TakeReplicaReport(tx *Tx, replica *core.VolumeReplica) (now core.ReplicaState, diskFails bool) {
 	id, job := replicaReport(tx, replica)
 	report, _ := VolumeStatuses.Get(tx, id)
 	VolumeStatuses.Delete(tx, id)
 	if report.Job != job {
-		return replica.State
+		return replica.State, replica.DiskFails
 	}
-	return core.ReplicaState(report.State)
+	return core.ReplicaState(report.State), report.DiskFails
 }
 
 func replicaReport(r Reader, replica *core.VolumeReplica) (id, job string) {

@@ -72,6 +72,10 @@ func (f *Feature) restoreTo(
 			return refused("snapshot %s does not have the volume %q", from.ID(), name)
 		}
 	}
+	if err := checkCopiesKept(tx, from.Service); err != nil {
+		return core.VolumeRestore{}, nil, err
+	}
+
 	now := f.Now().UTC().Round(0)
 	restore := core.VolumeRestore{
 		Format: core.Format, Service: from.Service, Name: planning.RandomText(), Node: from.Node, Snapshot: from.Name,
@@ -103,7 +107,7 @@ func (f *Feature) restoreTo(
 			state.Volumes.Put(tx, vol.ID(), vol)
 		case vol.Node != restore.Node && state.Nodes.Seq(tx, vol.Node) == 0:
 			// its machine is lost: the data is restored on the snapshot's node
-			// the old directory is not deleted: if the restore fails, it may be the only copy
+			// no handover leads to the new number, so nodes set the old directory and its copies aside
 			vol.Node, vol.Restored, vol.Arrives = restore.Node, true, ""
 			vol.Number++
 			state.Volumes.Put(tx, vol.ID(), vol)

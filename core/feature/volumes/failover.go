@@ -230,7 +230,8 @@ func (s *step) whyNotAutomatic(m *core.VolumeMove, g *state.Replicated) string {
 	case node.Shutdown != nil && !node.Shutdown.Ended.IsZero():
 		return "node " + m.From + " has shut down in order, and has all the data when it returns"
 	case f.Loss > g.MaxLoss:
-		return fmt.Sprintf("the newest copy lacks up to %s of writes, and max_loss is %s", f.Loss, g.MaxLoss)
+		return fmt.Sprintf("the newest copy lacks up to %s of writes, and max_loss is %s", f.Loss, g.MaxLoss) +
+			s.explainUnwatched(m)
 	}
 	for _, service := range m.Services() {
 		r, _ := state.VolumeRestores.Get(s.tx, service)
@@ -239,6 +240,15 @@ func (s *step) whyNotAutomatic(m *core.VolumeMove, g *state.Replicated) string {
 		}
 	}
 	return ""
+}
+
+// explainUnwatched says why the loss may be less than the failover counts; empty: this leader saw the node fall silent.
+func (s *step) explainUnwatched(m *core.VolumeMove) string {
+	if m.Failover.Away || !s.leadsSince.After(m.Failover.Taken) {
+		return ""
+	}
+	return fmt.Sprintf(". That includes any time without a leader, as after a power cut, because no node saw when %s "+
+		"stopped. The copy has all writes until %s", m.From, m.Failover.Taken.UTC().Format("2006-01-02 15:04:05 MST"))
 }
 
 // failOver gives the volumes to the node of a copy. The former node keeps its directories, as snapshots.
@@ -256,6 +266,7 @@ func (s *step) failOver(m *core.VolumeMove) {
 	for _, service := range m.Services() {
 		s.failJobs(service, why)
 		s.abandonData(m, service)
+		s.recreateAddedVolumes(m, service)
 	}
 	for _, name := range m.Volumes {
 		state.Volumes.Put(s.tx, name.ID(), movedVolume(s.tx, m, name))
@@ -264,6 +275,25 @@ func (s *step) failOver(m *core.VolumeMove) {
 	s.deleteReports(m)
 	m.State, m.Awaits, m.Stopped, m.Ended = core.VolumeMoved, "", cmp.Or(m.Failover.Silent, m.Created), s.now
 	s.putMove(m, core.VerbVolumeFailedOver, fmt.Sprintf("from node %s to node %s; lost: %s", m.From, m.To, m.LossText()))
+}
+
+// recreateAddedVolumes gives the target the volumes that a rollout has added for a revision that does not serve. They
+// have no copy yet, so they begin empty again. The former node sets its directories aside.
+func (s *step) recreateAddedVolumes(m *core.VolumeMove, service string) {
+	svc, _ := state.Services.Get(s.tx, service)
+	newest, there := state.Rollouts.Get(s.tx, core.RolloutID(service, svc.Rollouts))
+	if !there || newest.To == svc.Active {
+		return
+	}
+
+	for _, name := range volumesOn(s.tx, []string{service}, m.From) {
+		vol, _ := state.Volumes.Get(s.tx, name.ID())
+		isAdded := !vol.Created.Before(newest.Started) && !vol.Restored && vol.Former == nil
+		if isAdded && !m.Has(vol.ID()) {
+			vol.Node, vol.Number, vol.Created = m.To, vol.Number+1, s.now
+			state.Volumes.Put(s.tx, vol.ID(), vol)
+		}
+	}
 }
 
 // failJobs ends the snapshots and the restore that the former node was asked for.

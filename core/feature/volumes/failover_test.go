@@ -41,7 +41,7 @@ func change[T any](tx *state.Tx, table state.Table[T], id string, do func(*T)) {
 func (c *cluster) fillCopies() {
 	c.put(func(tx *state.Tx) {
 		for _, replica := range state.VolumeReplicas.All(tx) {
-			state.ReportReplica(tx, &replica, core.ReplicaCurrent, time.Now())
+			state.ReportReplica(tx, &replica, core.ReplicaCurrent, false, time.Now())
 		}
 	})
 }

@@ -25,12 +25,13 @@ func (*Feature) Loops() []loop.Loop {
 		},
 		Every: checkEvery,
 		Retry: retry.Backoff{First: 200 * time.Millisecond, Most: checkEvery},
-		Start: func(term *loop.Term) loop.Reconciler { return &controller{Term: term} },
+		Start: func(term *loop.Term) loop.Reconciler { return &controller{Term: term, began: term.Now()} },
 	}}
 }
 
 type controller struct {
 	*loop.Term
+	began time.Time
 	// fencingSince has, by the name of a failover, when this leader first saw its record, on the monotonic clock.
 	fencingSince map[string]time.Time
 }
@@ -79,6 +80,9 @@ func isAboutNode(change state.Change) bool {
 
 // Round advances the snapshots, restores, moves and copies of services, each service in its own transaction.
 func (c *controller) Round(ctx context.Context, due loop.Due) (time.Duration, error) {
+	if err := c.listFound(ctx); err != nil {
+		return 0, err
+	}
 	for name := range c.dueServices(due) {
 		if err := c.update(ctx, name, (*step).run); err != nil {
 			return 0, err
@@ -98,7 +102,7 @@ func (c *controller) Round(ctx context.Context, due loop.Due) (time.Duration, er
 // update runs one step for a service as a transaction.
 func (c *controller) update(ctx context.Context, service string, do func(*step)) error {
 	_, err := c.State.Update(ctx, core.VerbVolumeUpdate.By(loop.Principal, ""), func(tx *state.Tx) error {
-		do(&step{tx: tx, service: service, now: c.Now().UTC().Round(0)})
+		do(&step{tx: tx, service: service, now: c.Now().UTC().Round(0), leadsSince: c.began})
 		return nil
 	})
 	return err

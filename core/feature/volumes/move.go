@@ -192,22 +192,35 @@ func (s *step) countPrepared(service, node string) (n int) {
 	return n
 }
 
-// switchVolumes gives the volumes to the target. The higher numbers make the old node delete its directories.
+// switchVolumes gives the volumes to the target. The old node deletes its directories when it has seen the data in
+// enough other places.
 func (s *step) switchVolumes(m *core.VolumeMove) {
 	s.guardData(s.service)
+	s.keepOldSide(m)
+
+	_, hasCopies := state.ReplicatedOf(s.tx, s.service)
+	needsOrder := !canSetAside(s.tx, m.From) && !hasCopies
+	m.State, m.Ended = core.VolumeMoved, s.now
 	for _, c := range m.Volumes {
 		vol := movedVolume(s.tx, m, c)
-		vol.Removed = c.Number
+		if needsOrder {
+			vol.Removed = c.Number
+		}
 		state.Volumes.Put(s.tx, vol.ID(), vol)
 	}
-	m.State, m.Ended = core.VolumeMoved, s.now
+
 	state.VolumeStatuses.Delete(s.tx, m.ProgressID())
 	s.putMove(m, core.VerbVolumeMoved, fmt.Sprintf("from node %s to node %s", m.From, m.To))
 }
 
+// maxHandovers limits the past of a volume. A node that was away for longer sets its data aside.
+const maxHandovers = 16
+
 // movedVolume returns a volume as it is on the target of a move.
 func movedVolume(r state.Reader, m *core.VolumeMove, name core.VolumeName) core.Volume {
 	vol, _ := state.Volumes.Get(r, name.ID())
+	past := append(state.Handovers(r, &vol), state.Handover(m, vol.Number))
+	vol.Past = &core.VolumePast{Handovers: past[max(0, len(past)-maxHandovers):]}
 	vol.Node, vol.Restored, vol.Former, vol.Arrives = m.To, true, nil, m.Name
 	vol.Number++
 	return vol

@@ -74,9 +74,9 @@ func (s *step) placeReplicas() {
 
 // acceptState stores the state that the node of a copy has reported.
 func (s *step) acceptState(replica *core.VolumeReplica) {
-	reported := state.TakeReplicaReport(s.tx, replica)
-	if reported != replica.State {
-		replica.State = reported
+	reported, diskFails := state.TakeReplicaReport(s.tx, replica)
+	if reported != replica.State || diskFails != replica.DiskFails {
+		replica.State, replica.DiskFails = reported, diskFails
 		state.VolumeReplicas.Put(s.tx, replica.ID(), *replica)
 		s.tx.Describe(core.VerbVolumeCopies, "the copy on "+replica.Node+" is "+string(reported))
 	}
@@ -107,10 +107,11 @@ func (s *step) replaceReplicas(g *state.Replicated, replicas []core.VolumeReplic
 	var nodes []string
 	for _, best := range []core.ReplicaState{core.ReplicaCurrent, core.ReplicaBehind, core.ReplicaEmpty} {
 		for _, replica := range replicas {
+			isWanted := len(kept) < g.Copies-1 && !replica.DiskFails
 			switch {
 			case replica.State != best:
 				continue
-			case len(kept) < g.Copies-1 && planning.SuitsCopy(s.tx, g, replica.Node):
+			case isWanted && planning.SuitsCopy(s.tx, g, replica.Node):
 				kept = append(kept, replica)
 			default:
 				surplus = append(surplus, replica)
@@ -153,6 +154,45 @@ func (s *step) dropReplicas() {
 	}
 }
 
+// keepOldSide gives the former node of a move a copy, which begins with the data that is there. Like any surplus copy,
+// it stays until enough others are current.
+func (s *step) keepOldSide(m *core.VolumeMove) {
+	g, has := state.ReplicatedOf(s.tx, m.Service)
+	if !has || g.Node != m.From {
+		return
+	}
+
+	replica := core.VolumeReplica{
+		Format: core.Format, Service: g.Service, Node: m.From, Source: m.To, State: core.ReplicaEmpty,
+	}
+	for _, name := range g.Volumes {
+		name.Number++
+		replica.Volumes = append(replica.Volumes, name)
+	}
+	state.VolumeReplicas.Put(s.tx, replica.ID(), replica)
+}
+
+// canSetAside reports whether a node doubts before it deletes. An older one deletes what the store does not list.
+func canSetAside(r state.Reader, node string) bool {
+	described, _ := state.Nodes.Get(r, node)
+	return described.Level >= core.LevelKeeping || state.HasLevel(r, core.LevelKeeping)
+}
+
+// checkCopiesKept refuses to replace lost data while the node of a copy would overwrite the last of it.
+func checkCopiesKept(r state.Reader, service string) error {
+	g, _ := state.ReplicatedOf(r, service)
+	for _, replica := range g.Replicas(r) {
+		mayBeLast := replica.State == core.ReplicaBehind || replica.State == core.ReplicaCurrent && isSilent(r, g.Node)
+		if mayBeLast && !canSetAside(r, replica.Node) {
+			return core.Errorf(core.CodeConflict, "the copy on node %s may have the newest data of %s, and that node's "+
+				"version of instard would delete it", replica.Node, service).WithObject(core.KindService, service).
+				WithHint("upgrade that node first, or start from the copy: instar volume failover %s", service)
+		}
+	}
+	return nil
+}
+
+// deleteReplica ends the rounds of a copy. That is no order to delete its data: its node asks package keep.
 func (s *step) deleteReplica(replica *core.VolumeReplica) {
 	state.TakeReplicaReport(s.tx, replica)
 	state.VolumeReplicas.Delete(s.tx, replica.ID())

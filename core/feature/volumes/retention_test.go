@@ -17,7 +17,7 @@ func TestEachKindOfSnapshotHasItsOwnRetention(t *testing.T) {
 			c.put(func(tx *state.Tx) {
 				s := core.VolumeSnapshot{
 					Format: 1, Service: "db", Name: name, Node: "n1", By: by, Rollout: rollout, State: core.VolumeSaved,
-					Created: time.Now(),
+					Created: time.Now(), Volumes: []core.VolumeCopy{{Name: "data"}},
 				}
 				state.VolumeSnapshots.Put(tx, s.ID(), s)
 			})

@@ -14,6 +14,8 @@ type step struct {
 	tx      *state.Tx
 	service string
 	now     time.Time
+	// leadsSince is when this leader began to watch the nodes; zero in a command.
+	leadsSince time.Time
 }
 
 func (s *step) run() {

@@ -5,13 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/keep"
 	"github.com/instarhq/instar/core/platform/volumedir"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
@@ -122,7 +121,7 @@ func (a *Agent) createVolume(ctx context.Context, dir string, shared, hasCopies 
 		return err
 	}
 	if hasCopies {
-		_ = volumedir.MakeSubvolume(ctx, dir) // else rsync copies it
+		_ = volumedir.Dir(a.cfg.Volumes.Dir).MakeSubvolume(ctx, dir) // else rsync copies it
 	}
 	return errors.Join(os.Chmod(dir, mode), durable.SyncDir(filepath.Dir(dir))) // the mode is independent of the umask
 }
@@ -133,58 +132,46 @@ func (a *Agent) createVolume(ctx context.Context, dir string, shared, hasCopies 
 func (a *Agent) removeVolumes() {
 	a.volumeSync.Lock()
 	defer a.volumeSync.Unlock()
-	if a.cfg.Volumes.Dir == "" {
+	root, view := volumedir.Dir(a.cfg.Volumes.Dir), a.view()
+	if root == "" {
 		return
 	}
-	root := volumedir.Dir(a.cfg.Volumes.Dir)
-	view := a.view()
-	unmoved := a.moveVolumes(view)
-	maps.Copy(unmoved, a.abandonedVolumes(view))
+
+	a.moveVolumes(view)
 	a.forgetSources(view)
 	for id, vol := range state.Volumes.All(view) {
 		if err := root.UpdateMarkers(&vol); err != nil {
 			a.log.Warn("cannot record which volumes exist", "volume", id, "error", err)
 		}
-		folder := filepath.Join(a.cfg.Volumes.Dir, vol.Service, vol.Name)
-		entries, err := os.ReadDir(folder)
-		if errors.Is(err, fs.ErrNotExist) || vol.Removed == 0 {
+	}
+
+	claimed := state.ClaimedDirectories(view, a.cfg.Node)
+	for _, v := range root.AllVolumes() {
+		facts, _ := state.VolumeToKeep(view, v.ID())
+		if claimed[v] || !keep.IsRemoved(v.Number, facts) {
 			continue
 		}
-		gone := slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
-			n, err := strconv.Atoi(e.Name())
-			return err != nil || n > vol.Removed || unmoved[core.VolumeName{Service: vol.Service, Name: vol.Name, Number: n}]
-		})
-		for _, e := range gone {
-			if removed := durable.RemoveTree(filepath.Join(folder, e.Name())); removed != nil {
-				err = errors.Join(err, removed)
-				continue
-			}
-			a.log.Info("deleted the data of a removed volume", "volume", id)
+		if err := root.DeleteVolume(v); err != nil {
+			a.log.Warn("cannot delete the data of a removed volume", "volume", v.ID(), "error", err)
+			continue
 		}
-		if err != nil {
-			a.log.Warn("cannot delete the data of a removed volume", "volume", id, "error", err)
-		}
+		a.log.Info("deleted the data of a removed volume", "volume", v.ID())
 	}
 }
 
-// moveVolumes moves the directories of renamed volumes. It returns their former names, under which data may still be.
-func (a *Agent) moveVolumes(view *state.View) map[core.VolumeName]bool {
+// moveVolumes moves the directories of renamed volumes.
+func (a *Agent) moveVolumes(view *state.View) {
 	if err := a.arriveVolumes(view, ""); err != nil {
 		a.log.Warn("cannot take over the data of a move", "error", err)
 	}
-	former := map[core.VolumeName]bool{}
 	for id, vol := range state.Volumes.All(view) {
 		if !vol.Exists() || vol.Node != a.cfg.Node {
 			continue
-		}
-		for _, name := range vol.FormerNames() {
-			former[name] = true
 		}
 		if err := volumedir.Dir(a.cfg.Volumes.Dir).Move(&vol); err != nil {
 			a.log.Warn("cannot move the data of a renamed volume", "volume", id, "error", err)
 		}
 	}
-	return former
 }
 
 // arriveVolumes gives the data that moves have brought to this node its name, also if the volume was renamed or removed

@@ -86,7 +86,7 @@ func sourceOf(m *core.VolumeMove, v core.VolumeName) volumecopy.Source {
 // prepareMove returns the size of the data, or an error if this node has no room for it.
 func (a *Agent) prepareMove(ctx context.Context, dir volumedir.Dir, m *core.VolumeMove) (total int64, err error) {
 	a.removeVolumes() // an earlier move away from this node may have left its directory
-	var copied int64
+	needs := volumedir.Needs{}
 	for _, v := range m.Volumes {
 		size, err := a.cfg.Volumes.Copier.Size(ctx, sourceOf(m, v))
 		if err != nil {
@@ -97,9 +97,9 @@ func (a *Agent) prepareMove(ctx context.Context, dir volumedir.Dir, m *core.Volu
 		if err != nil {
 			return 0, fmt.Errorf("node %s: %w", m.To, err)
 		}
-		total, copied = total+size, copied+here
+		total, needs[v.ID()] = total+size, max(0, size-here)
 	}
-	if err := dir.CheckRoom(max(0, total-copied)); err != nil {
+	if err := dir.CheckVolumeRoom(needs); err != nil {
 		return 0, fmt.Errorf("node %s has %w; free some space, or choose another node", m.To, err)
 	}
 	return total, nil
@@ -219,6 +219,9 @@ func (a *Agent) deleteTransfers(ctx context.Context, dir volumedir.Dir) {
 func (a *Agent) isAbandoned(view *state.View, in volumedir.Incoming) bool {
 	move, _ := state.VolumeMoveOf(view, in.Service)
 	vol, _ := state.Volumes.Get(view, core.VolumeID(in.Service, in.Volume))
+	if move.Name == in.Move && state.HasLostSource(view, &move, core.NodeUnreachable) {
+		return false // it is set aside unless that node returns
+	}
 	return strings.HasPrefix(in.Move, fmt.Sprint(state.Generation(view), "-")) && vol.Arrives != in.Move &&
 		(move.Name != in.Move || move.State == core.VolumeFailed) && !a.runsVolumeJob(move.Service, in.Move)
 }

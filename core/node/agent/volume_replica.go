@@ -128,17 +128,26 @@ func (a *Agent) destroyReplaced(ctx context.Context, s *core.VolumeSnapshot) err
 				c.log.Debug("cannot destroy the instances that a failover has replaced", "error", err)
 			}
 		}
-		job := &writer{Service: s.Service, Volumes: a.volumeUses(s.Service, false, blocksOf(s))}
-		err := a.checkWriters(ctx, a.view(), job, blocksOf(s), func(id string) bool { return !isReplaced(a.view(), id) })
+		err := a.checkNoFormerWriter(ctx, s.Service, blocksOf(s))
 		if err == nil || pause.Wait(ctx) != nil {
 			return err
 		}
 	}
 }
 
+// CheckNoFormerWriter returns an error while an instance that the store counts as gone may write to a volume.
+func (a *Agent) CheckNoFormerWriter(ctx context.Context, v core.VolumeName) error {
+	return a.checkNoFormerWriter(ctx, v.Service, []core.VolumeSpec{{Name: v.Name}})
+}
+
+func (a *Agent) checkNoFormerWriter(ctx context.Context, service string, volumes []core.VolumeSpec) error {
+	job := &writer{Service: service, Volumes: a.volumeUses(service, false, volumes)}
+	return a.checkWriters(ctx, a.view(), job, volumes, func(id string) bool { return !isReplaced(a.view(), id) })
+}
+
 // deleteAbandoned deletes the data of a snapshot that was removed before this node returned from a failover.
 func (a *Agent) deleteAbandoned(ctx context.Context, dir volumedir.Dir, s *core.VolumeSnapshot) error {
-	if !s.Abandoned {
+	if !s.Abandoned || !s.Ended.IsZero() { // the directories of one that has failed are set aside
 		return nil
 	}
 	err := a.destroyReplaced(ctx, s)
@@ -174,19 +183,6 @@ func (c *computeTarget) destroyReplaced(ctx context.Context, services []string) 
 	return err
 }
 
-// abandonedVolumes returns the directories that failovers have left on this node. Only their snapshots delete them.
-func (a *Agent) abandonedVolumes(view *state.View) map[core.VolumeName]bool {
-	names := map[core.VolumeName]bool{}
-	for _, s := range state.VolumeSnapshots.By(view, state.ByNode, a.cfg.Node) {
-		for _, v := range s.Volumes {
-			if s.Abandoned {
-				names[core.VolumeName{Service: s.Service, Name: v.Name, Number: v.Number}] = true
-			}
-		}
-	}
-	return names
-}
-
 // makeSubvolumes prepares the volumes with copies for `btrfs send`, before an instance starts. A directory that is in
 // use cannot be replaced. If that fails, or on other file systems, rsync copies them.
 func (w *worker) makeSubvolumes(ctx context.Context, view *state.View, spec *core.Spec) {
@@ -199,7 +195,8 @@ func (w *worker) makeSubvolumes(ctx context.Context, view *state.View, spec *cor
 			return
 		}
 		vol, _ := state.Volumes.Get(view, v.ID(w.instance().Service))
-		err = volumedir.MakeSubvolume(ctx, volumedir.Dir(w.agent.cfg.Volumes.Dir).Volume(vol.Service, vol.Name, vol.Number))
+		dir := volumedir.Dir(w.agent.cfg.Volumes.Dir)
+		err = dir.MakeSubvolume(ctx, dir.Volume(vol.Service, vol.Name, vol.Number))
 		if err != nil {
 			w.log.Warn("cannot turn a volume into a subvolume of btrfs", "volume", vol.ID(), "error", err)
 		}

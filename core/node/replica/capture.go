@@ -57,11 +57,27 @@ func (j *captureJob) run(ctx context.Context, asked *request) (err error) {
 	} else {
 		err = j.refreshMirrors(ctx)
 	}
-	after, _ := j.restores()
-	if err == nil && after != before {
+	if err != nil {
+		return err
+	}
+
+	if after, _ := j.restores(); after != before {
 		return errRestoring
 	}
-	return err
+	return j.identify()
+}
+
+// identify notes which directories were captured. It comes last, so that it sees one that was replaced meanwhile.
+func (j *captureJob) identify() error {
+	j.result.identities = map[string]string{}
+	for i, v := range j.replica.Volumes {
+		identity, err := j.cfg.Dir.Identity(j.volumes[i].dir)
+		if err != nil {
+			return fmt.Errorf("volume %s: %w", v.ID(), err)
+		}
+		j.result.identities[v.ID()] = identity
+	}
+	return nil
 }
 
 // restores returns a number that changes with each step of a restore of the volumes, and whether one replaces data.

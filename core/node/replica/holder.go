@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -230,16 +231,25 @@ func (h *holder) describe() core.VolumeReplicaView {
 	return v
 }
 
+// doesDiskFail reports whether the last round has failed on this node's disk. Errors of the source are only text.
+func (h *holder) doesDiskFail() bool {
+	h.facts.Lock()
+	defer h.facts.Unlock()
+	causes := []error{volumedir.ErrNoRoom, syscall.ENOSPC, syscall.EDQUOT, syscall.EROFS, syscall.EIO}
+	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(h.failure, cause) })
+}
+
 // keepReporting stores each change of the copy's state.
 func (h *holder) keepReporting(ctx context.Context) {
 	meta := core.Meta{Principal: "agent:" + h.cfg.Node, Verb: string(core.VerbAgentReport), Origin: h.cfg.Node}
 	for retry.Pause(ctx, judgeEvery) == nil {
 		now := h.describe()
 		meta.Reason = now.Trouble
+		diskFails := now.State != core.ReplicaCurrent && h.doesDiskFail()
 		_, err := h.cfg.State.Update(ctx, meta, func(tx *state.Tx) error {
 			stored, _ := state.VolumeReplicas.Get(tx, h.replica.ID())
 			if h.isFor(&stored) && isAtSource(tx, &stored) {
-				state.ReportReplica(tx, &stored, now.State, time.Now().UTC().Round(0))
+				state.ReportReplica(tx, &stored, now.State, diskFails, time.Now().UTC().Round(0))
 			}
 			return nil
 		})

@@ -22,10 +22,11 @@ const requestTimeout = 10 * time.Second
 type question string
 
 const (
-	askAge     question = "age"     // any member, of a holder
-	askCapture question = "capture" // begins a round
-	askData    question = "data"    // of one volume; the stream of btrfs or package transfer follows the answer
-	askEnd     question = "end"     // whether the data of the round has stayed unchanged
+	askAge      question = "age"      // any member, of a holder
+	askIdentity question = "identity" // any member, of the node of one volume; since level 11
+	askCapture  question = "capture"  // begins a round
+	askData     question = "data"     // of one volume; the stream of btrfs or package transfer follows the answer
+	askEnd      question = "end"      // whether the data of the round has stayed unchanged
 )
 
 // The methods of a round.
@@ -51,6 +52,9 @@ type answer struct {
 	Method  string                 `json:"method,omitempty"`
 	After   time.Duration          `json:"after,omitempty"` // from the request to the instant of the data, at least
 	Bytes   []int64                `json:"bytes,omitempty"` // of each volume; 0 for the differences to Parent
+	// Identities has those of the directories, by volume. Missing: the node lacks the directory. Since level 11.
+	Identities map[string]string `json:"identities,omitempty"`
+	Missing    bool              `json:"missing,omitempty"`
 }
 
 // open sends a request, and returns the connection after the answer. It is closed when ctx ends.

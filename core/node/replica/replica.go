@@ -6,6 +6,9 @@
 // whole one. So an interrupted round destroys nothing.
 //
 // The holder measures the age of its data on its own clock. Ages are not stored: only a change of the state is (I14).
+//
+// The package also ends all whole data that the store does not place on the node (sweep.go). It asks the other nodes
+// (evidence.go), lets package keep decide, and sets aside what may be the last or the newest data (aside.go).
 package replica
 
 import (
@@ -13,7 +16,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"sync"
 	"time"
 
@@ -28,6 +30,9 @@ import (
 // sweepEvery is how often the data of former copies is looked for without a change.
 const sweepEvery = time.Minute
 
+// sweepSoon begins the back-off after a sweep that has kept data.
+const sweepSoon = 100 * time.Millisecond
+
 // Agent is the agent of this node; core/node/agent implements it.
 type Agent interface {
 	// WhileAtRest calls do while nothing can write to some volumes, and returns for how long programs were frozen.
@@ -36,6 +41,8 @@ type Agent interface {
 	FetchArtifacts(ctx context.Context, services []string) error
 	// AdoptVolumes gives the data that moves and failovers have brought its final name.
 	AdoptVolumes() error
+	// CheckNoFormerWriter returns an error while an instance that the store counts as gone may write to a volume.
+	CheckNoFormerWriter(ctx context.Context, v core.VolumeName) error
 }
 
 // Config configures a Node. All fields but Bandwidth are required.
@@ -55,6 +62,9 @@ type Node struct {
 	cfg       Config
 	bandwidth bandwidth
 
+	settingAside sync.Mutex    // held while a volume snapshot is incomplete
+	wake         chan struct{} // makes Run sweep
+
 	mu      sync.Mutex
 	holders map[string]*holder // by service
 	sources map[string]*source // by service
@@ -64,48 +74,58 @@ type Node struct {
 func New(cfg Config) *Node {
 	return &Node{
 		cfg: cfg, bandwidth: newBandwidth(cfg.Bandwidth), holders: map[string]*holder{}, sources: map[string]*source{},
+		wake: make(chan struct{}, 1),
 	}
 }
 
-// Run keeps the copies that the state places on this node, and deletes all others, until ctx ends.
+// Run keeps the copies that the state places on this node, and sweeps all other data, until ctx ends.
 func (n *Node) Run(ctx context.Context, view func() *state.View) error {
-	watch := n.cfg.State.Watch(core.KindVolumeReplica)
+	watch := n.cfg.State.Watch(core.KindVolumeReplica, core.KindVolume, core.KindCluster, core.KindNodeStatus)
 	defer watch.Stop()
 	defer n.stopHolders(func(*holder) bool { return true })
-	for {
-		next := sweepEvery
-		err := n.sync(ctx, view)
-		if err != nil {
-			n.cfg.Logger.Debug("cannot delete former copies of volumes", "error", err)
-			next = sweepEvery / 10
+
+	for next := sweepSoon; ; {
+		n.syncHolders(ctx, view(), view)
+		if err := errors.Join(n.setTransfersAside(ctx, view()), n.sweep(ctx, view)); err != nil {
+			n.cfg.Logger.Debug("former data of volumes stays for now", "error", err)
+			next = min(2*next, sweepEvery/10)
+		} else {
+			next = sweepEvery
 		}
+
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-watch.Changed():
 			watch.Take()
+			next = sweepSoon
+		case <-n.wake:
 		case <-time.After(next):
 		}
 	}
 }
 
-// sync gives each copy of this node a holder.
-func (n *Node) sync(ctx context.Context, view func() *state.View) error {
-	now := view()
+// syncHolders gives each copy of this node a holder, and stops the other holders.
+func (n *Node) syncHolders(ctx context.Context, r state.Reader, view func() *state.View) {
 	n.stopHolders(func(h *holder) bool {
-		wanted, _ := state.VolumeReplicas.Get(now, h.replica.ID())
+		wanted, _ := state.VolumeReplicas.Get(r, h.replica.ID())
 		return !h.isFor(&wanted)
 	})
-	err := n.sweep(ctx, view)
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, replica := range state.VolumeReplicas.By(now, state.ByNode, n.cfg.Node) {
-		if n.holders[replica.Service] == nil {
-			n.holders[replica.Service] = newHolder(n, replica, view)
-			n.holders[replica.Service].start(ctx)
+
+	for _, replica := range state.VolumeReplicas.By(r, state.ByNode, n.cfg.Node) {
+		if n.holderOf(replica.Service) != nil {
+			continue
 		}
+		if err := n.inherit(r, &replica); err != nil {
+			n.cfg.Logger.Warn("a copy begins without the data that this node has", "service", replica.Service, "error", err)
+		}
+
+		h := newHolder(n, replica, view)
+		h.start(ctx)
+		n.mu.Lock()
+		n.holders[replica.Service] = h
+		n.mu.Unlock()
 	}
-	return err
 }
 
 func (n *Node) stopHolders(selects func(*holder) bool) {
@@ -121,69 +141,6 @@ func (n *Node) stopHolders(selects func(*holder) bool) {
 	for _, h := range stopping {
 		h.stop()
 	}
-}
-
-// sweep deletes the data of former copies, and the mirrors for them.
-func (n *Node) sweep(ctx context.Context, view func() *state.View) error {
-	services, slots := n.findUnused(view())
-	if len(services)+len(slots) == 0 {
-		return nil
-	}
-	// After a switch, a copy is the only data. So an old view must not decide, and the volumes take their data first.
-	asking, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	agent, err := n.cfg.Agent()
-	if err == nil {
-		err = n.cfg.Current(asking)
-	}
-	if err != nil {
-		return err
-	}
-	services, slots = n.findUnused(view())
-	err = agent.AdoptVolumes()
-	if err != nil {
-		return err
-	}
-	n.stopHolders(func(h *holder) bool { return slices.Contains(services, h.replica.Service) })
-	for _, service := range services {
-		err := n.cfg.Dir.ForgetHeld(service)
-		if err != nil {
-			return err
-		}
-	}
-	for _, s := range slots {
-		err = errors.Join(err, s.Delete(ctx))
-	}
-	return err
-}
-
-// findUnused returns the services whose copies this node need not keep, and the directories that no copy needs.
-func (n *Node) findUnused(r state.Reader) (services []string, slots []volumedir.Slots) {
-	dir, used := n.cfg.Dir, map[volumedir.Slots]bool{}
-	for _, replica := range state.VolumeReplicas.All(r) {
-		for _, v := range replica.Volumes {
-			switch n.cfg.Node {
-			case replica.Node:
-				used[dir.ReplicaSlots(v)] = true
-			case replica.Source:
-				used[dir.MirrorSlots(v, replica.Node)] = true
-			}
-		}
-	}
-	for _, held := range dir.AllHeld() {
-		isKept := state.VolumeReplicas.Seq(r, core.VolumeReplicaID(held.Service, n.cfg.Node)) != 0
-		for _, v := range held.Volumes {
-			// A restored store may not know a copy that is all that is left of a volume.
-			vol, _ := state.Volumes.Get(r, v.ID())
-			if vol.Exists() && state.WhyUnavailable(r, vol.Node, core.NodeUnreachable) != "" {
-				isKept, used[dir.ReplicaSlots(v)] = true, true
-			}
-		}
-		if !isKept {
-			services = append(services, held.Service)
-		}
-	}
-	return services, slices.DeleteFunc(dir.AllSlots(), func(s volumedir.Slots) bool { return used[s] })
 }
 
 func (n *Node) holderOf(service string) *holder {
@@ -228,6 +185,10 @@ func (n *Node) Reserve(ctx context.Context, replica *core.VolumeReplica, m *core
 
 // Describe asks a node about its copy of a service.
 func (n *Node) Describe(ctx context.Context, node, service string) (core.VolumeReplicaView, error) {
+	if h := n.holderOf(service); h != nil && node == n.cfg.Node {
+		return h.describe(), nil
+	}
+
 	began := time.Now()
 	got, err := n.ask(ctx, node, &request{Ask: askAge, Service: service})
 	if got.View.Age > 0 {

@@ -78,7 +78,7 @@ func newPair(t *testing.T, newDir func() string) *pair {
 	})
 	must(t, err)
 	for i := range volumes {
-		must(t, volumedir.MakeSubvolume(t.Context(), volumedirtest.NewTree(t, p.tree(i).Dir).Dir))
+		must(t, p.source.cfg.Dir.MakeSubvolume(t.Context(), volumedirtest.NewTree(t, p.tree(i).Dir).Dir))
 	}
 	return p
 }

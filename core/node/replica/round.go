@@ -11,6 +11,7 @@ import (
 	"github.com/instarhq/instar/core/platform/btrfs"
 	"github.com/instarhq/instar/core/platform/transfer"
 	"github.com/instarhq/instar/core/platform/volumedir"
+	"github.com/instarhq/instar/core/state"
 )
 
 // The two slots in which rsync writes in turn. A snapshot of btrfs has the name of its round.
@@ -25,6 +26,10 @@ const maxFailures = 3
 
 // pull runs one round, and returns the new whole copy. It never writes to the slot of the old one.
 func (h *holder) pull(ctx context.Context, before *volumedir.Held) (volumedir.Held, error) {
+	if err := h.protect(ctx, before, nil); err != nil { // the source may never answer
+		return volumedir.Held{}, err
+	}
+
 	asked, err := h.prepare(ctx, before)
 	if err != nil {
 		return volumedir.Held{}, err
@@ -37,8 +42,16 @@ func (h *holder) pull(ctx context.Context, before *volumedir.Held) (volumedir.He
 	if err != nil {
 		return volumedir.Held{}, err
 	}
+	if err := h.protect(ctx, before, got.Identities); err != nil {
+		return volumedir.Held{}, err
+	}
+	if asked.Parent != "" && before.Slot == "" { // the source would send the differences to what was set aside
+		return h.pull(ctx, before)
+	}
+
 	next := volumedir.Held{
 		Service: asked.Service, Volumes: asked.Volumes, Slot: slotA, Taken: began.Add(got.After), Method: got.Method,
+		Identities: got.Identities, Generation: state.Generation(h.view()),
 	}
 	if got.Method == byBtrfs {
 		next.Slot = asked.Round
@@ -80,7 +93,8 @@ func (h *holder) prepare(ctx context.Context, before *volumedir.Held) (request, 
 	for _, v := range asked.Volumes {
 		slots := dir.ReplicaSlots(v)
 		err := dir.Prepare(v.Service, v.Name)
-		if err == nil {
+		mayAllBeWhole := before.IsUnreadable && slots.Has(".") // they stay until the source answers
+		if err == nil && !mayAllBeWhole {
 			err = slots.KeepOnly(ctx, before.Slot, slotA, slotB)
 		}
 		if err == nil {

@@ -47,6 +47,7 @@ type capture struct {
 	parent        string // the round of which both nodes have snapshots; empty: none
 	taken         time.Time
 	bytes         []int64
+	identities    map[string]string // of the directories, by volume
 }
 
 func (c *capture) slot() string {
@@ -81,13 +82,19 @@ func (n *Node) Serve(ctx context.Context, conn net.Conn, peer string) error {
 		}
 		return volumecopy.Write(conn, got)
 	}
+	if asked.Ask == askIdentity && len(asked.Volumes) == 1 {
+		return volumecopy.Write(conn, n.answerIdentity(asked.Volumes[0]))
+	}
+
 	began := time.Now()
 	replica, _ := state.VolumeReplicas.Get(n.cfg.State.View(), core.VolumeReplicaID(asked.Service, peer))
 	c, err := n.findCapture(ctx, &replica, &asked)
 	if err != nil {
 		return volumecopy.Write(conn, answer{Refusal: fmt.Sprintf("%.1000s", err)}) // the holder reports it
 	}
-	err = volumecopy.Write(conn, answer{Method: c.method, After: c.taken.Sub(began), Bytes: c.bytes})
+	err = volumecopy.Write(conn, answer{
+		Method: c.method, After: c.taken.Sub(began), Bytes: c.bytes, Identities: c.identities,
+	})
 	if err != nil || asked.Ask != askData {
 		return err
 	}

@@ -82,6 +82,7 @@ func (f *Finder) inState(v *state.View) []core.Risk {
 		deploy.RouteRisks(v, now),
 		certificateRisks(v, now),
 		volumeRisks(v),
+		setAsideRisks(v),
 		sourceRisks(v),
 		taskRisks(v),
 		snapshotRisks(v),

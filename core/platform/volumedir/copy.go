@@ -16,7 +16,7 @@ import (
 )
 
 // chunkSize is how many bytes are copied between two checks of the context.
-const chunkSize = 64 << 20
+const chunkSize = 16 << 20
 
 // copier copies one directory tree, with owners, modes, times, extended attributes, holes and links. It skips sockets,
 // because only the process that created a socket can use it.
@@ -37,6 +37,9 @@ func copyTree(ctx context.Context, from, to string, live bool) (core.VolumeCopy,
 		return core.VolumeCopy{}, err
 	}
 	defer func() { _ = root.Close() }() // only read
+
+	ctx, stop := watchRoom(ctx, filepath.Dir(to))
+	defer stop()
 	c := &copier{from: root, to: to, live: live, links: map[inode]string{}}
 	err = c.copyEntry(ctx, ".")
 	return c.sum, err

@@ -183,14 +183,21 @@ func (d Dir) CheckRestore(r *core.VolumeRestore, numbers map[string]int) error {
 		return err
 	}
 	whole, _ := d.snapshotPaths(r.SnapshotService(), r.Snapshot)
-	var copied []string
+	needs := Needs{}
 	for _, name := range r.Volumes {
 		if err := checkReplaceable(d.Volume(r.Service, name, numbers[name])); err != nil {
 			return err
 		}
-		copied = append(copied, filepath.Join(whole, name))
+
+		id := core.VolumeID(r.Service, name)
+		place, _ := d.placeOf(id)
+		bytes, err := spaceForCopy(filepath.Join(whole, name), place)
+		if err != nil {
+			return err
+		}
+		needs[id] = bytes
 	}
-	return d.CheckSpace(copied...)
+	return d.CheckVolumeRoom(needs)
 }
 
 func checkReplaceable(path string) error {

@@ -8,6 +8,7 @@
 //	.replicas/SERVICE.json             says which slot of that copy is whole
 //	.snapshots/SERVICE/SNAPSHOT/VOLUME the copy of a volume in a snapshot
 //	.snapshots/SERVICE/.SNAPSHOT       a partial snapshot
+//	.snapshots/SERVICE/SNAPSHOT/.note.json says why the node has set that data aside
 //
 // Beside it, in a directory whose name ends with .created, the node records which volumes it has created, and on which
 // file systems it has found the sources of the others.

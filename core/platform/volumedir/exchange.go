@@ -11,6 +11,8 @@ import (
 // their data back, so that the service never starts with volumes from different times.
 func (d Dir) exchangeStaged(r *core.VolumeRestore, numbers map[string]int) error {
 	for i, name := range r.Volumes {
+		// Copies may follow a restore only if it has found the data that it replaces, and so has saved that.
+		d.passIdentity(d.Volume(r.Service, name, numbers[name]), d.stagingPath(r, name))
 		err := replaceDirectory(d.stagingPath(r, name), d.Volume(r.Service, name, numbers[name]))
 		if err == nil {
 			continue

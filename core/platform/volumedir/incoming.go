@@ -57,6 +57,7 @@ func (d Dir) Arrive(v *core.Volume) error {
 	if err := d.CheckVacant(v.Service, v.Name, v.Number); err != nil {
 		return err
 	}
+	d.setIdentity(from, v.Arrives)
 	return durable.Rename(from, d.Volume(v.Service, v.Name, v.Number))
 }
 

@@ -48,7 +48,7 @@ func (m *Mirror) CopyRest(ctx context.Context) error {
 
 func (m *Mirror) checkRoom() error {
 	dir := filepath.Dir(m.To)
-	if sharesBlocks(dir) {
+	if sharesBlocks(m.From, dir) {
 		return checkRoom(dir, 0)
 	}
 	needs, err := diskUsage(m.From)

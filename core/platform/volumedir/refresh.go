@@ -103,6 +103,9 @@ func (r *refresher) refreshTree(ctx context.Context, from, to string) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+	ctx, stop := watchRoom(ctx, filepath.Dir(to))
+	defer stop()
+
 	root, err := openTree(from)
 	if errors.Is(err, fs.ErrNotExist) && !isPresent(from) { // no instance has created it yet, or the machine is new
 		return errors.Join(durable.RemoveTree(to), os.Mkdir(to, 0o700))

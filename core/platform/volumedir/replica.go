@@ -34,6 +34,12 @@ type Held struct {
 	Taken   time.Time         `json:"taken"` // by this node's clock; the data is not older
 	Method  string            `json:"method"`
 	Move    string            `json:"move,omitempty"` // that may make the volumes out of it
+	// Identities has, by volume, the Identity of the directory that the data came from. Generation is that of the cluster
+	// then. Since level 11.
+	Identities map[string]string `json:"identities,omitempty"`
+	Generation uint64            `json:"generation,omitempty"`
+	// IsUnreadable: the file is damaged, so any slot may be the whole one.
+	IsUnreadable bool `json:"-"`
 }
 
 // Slots is a private directory with versions of one volume: directories, or read-only snapshots of btrfs.
@@ -112,12 +118,20 @@ func (d Dir) heldFile(service string) string {
 	return filepath.Join(string(d), heldDir, service+".json")
 }
 
-// ReadHeld returns the description of a service's copy; the zero value: there is no whole one.
+// ReadHeld returns the description of a service's copy. Without a Slot, no whole one is known.
 func (d Dir) ReadHeld(service string) (h Held) {
-	if durable.ReadJSON(d.heldFile(service), &h) != nil {
-		return Held{}
+	if err := durable.ReadJSON(d.heldFile(service), &h); err != nil {
+		return Held{IsUnreadable: !errors.Is(err, fs.ErrNotExist)}
 	}
 	return h
+}
+
+// HeldVolumes returns the volumes of a copy whose data is in its slot, or may be there.
+func (d Dir) HeldVolumes(h *Held) []core.VolumeName {
+	return slices.DeleteFunc(slices.Clone(h.Volumes), func(v core.VolumeName) bool {
+		_, err := os.Lstat(d.ReplicaSlots(v).Path(h.Slot))
+		return errors.Is(err, fs.ErrNotExist)
+	})
 }
 
 // AllHeld returns the descriptions of all copies.
@@ -167,8 +181,13 @@ func (d Dir) promote(v *core.Volume) error {
 		case isPresent(to): // it was vacant when the copy was reserved, so this is done
 			return nil
 		case btrfs.IsSubvolume(from):
-			return btrfs.Clone(context.Background(), from, to)
+			clone := filepath.Join(filepath.Dir(from), "clone-"+rand.Text()) // after a crash, it is deleted as a slot
+			if err := btrfs.Clone(context.Background(), from, clone); err != nil {
+				return err
+			}
+			from = clone
 		}
+		d.setIdentity(from, v.Arrives)
 		return durable.Rename(from, to)
 	}
 	return nil
@@ -181,16 +200,18 @@ func (d Dir) Abandon(ctx context.Context, s *core.VolumeSnapshot) ([]core.Volume
 	if err != nil {
 		return nil, err
 	}
+
+	moved := map[string]string{}
 	for _, v := range s.Volumes {
-		to := filepath.Join(whole, v.Name)
-		if isPresent(to) {
-			continue
+		from, to := d.Volume(s.Service, v.Name, v.Number), filepath.Join(whole, v.Name)
+		if !isPresent(to) {
+			if err := moveTree(ctx, from, to); err != nil { // a snapshot that has failed must not hide data
+				return nil, errors.Join(err, putBack(whole, moved))
+			}
 		}
-		err := moveTree(ctx, d.Volume(s.Service, v.Name, v.Number), to)
-		if err != nil {
-			return nil, err
-		}
+		moved[v.Name] = from
 	}
+
 	err = d.DeleteAbandoned(s)
 	if err != nil {
 		return nil, err
@@ -198,41 +219,17 @@ func (d Dir) Abandon(ctx context.Context, s *core.VolumeSnapshot) ([]core.Volume
 	return d.measureSnapshot(s)
 }
 
-// moveTree renames a directory. Between file systems, or from a link, it copies instead. to exists only when it is
-// complete.
-func moveTree(ctx context.Context, from, to string) error {
-	path, err := Existing(from)
-	if err != nil {
-		return err
-	}
-	if checkReplaceable(from) == nil && durable.Rename(from, to) == nil {
-		return nil
-	}
-	partial := to + ".partial"
-	err = durable.RemoveTree(partial)
-	if err == nil {
-		_, err = copyTree(ctx, path, partial, false)
-	}
-	if err == nil {
-		err = syncAll(partial)
-	}
-	if err != nil {
-		return errors.Join(err, durable.RemoveTree(partial))
-	}
-	return durable.Rename(partial, to)
-}
-
 // DeleteAbandoned deletes the directories that a failover has left, unless they are in their snapshot.
 func (d Dir) DeleteAbandoned(s *core.VolumeSnapshot) (err error) {
 	for _, v := range s.Volumes {
-		err = errors.Join(err, durable.RemoveTree(d.Volume(s.Service, v.Name, v.Number)))
+		err = errors.Join(err, d.DeleteVolume(core.VolumeName{Service: s.Service, Name: v.Name, Number: v.Number}))
 	}
 	return err
 }
 
 // MakeSubvolume replaces the directory of a volume on btrfs by a subvolume with the same files, which share their
 // blocks. Elsewhere it does nothing. No program may use the volume.
-func MakeSubvolume(ctx context.Context, dir string) error {
+func (d Dir) MakeSubvolume(ctx context.Context, dir string) error {
 	info, err := os.Lstat(dir)
 	if err != nil || info.Mode()&fs.ModeSymlink != 0 || !btrfs.IsUsable(dir) || btrfs.IsSubvolume(dir) {
 		return err
@@ -246,6 +243,7 @@ func MakeSubvolume(ctx context.Context, dir string) error {
 		err = syncAll(staging)
 	}
 	if err == nil { // not replaceDirectory, whose second way is not atomic
+		d.passIdentity(dir, staging)
 		err = unix.Renameat2(unix.AT_FDCWD, staging, unix.AT_FDCWD, dir, unix.RENAME_EXCHANGE)
 	}
 	return errors.Join(err, syncAll(dir), durable.RemoveTree(staging))

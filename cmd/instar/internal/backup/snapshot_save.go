@@ -8,10 +8,12 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/instarhq/instar/cmd/instar/internal/connect"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
@@ -53,7 +55,7 @@ func (u commands) snapshotSave(c *cli.Context, api *client.Client) error {
 	if err != nil {
 		return err
 	}
-	return u.saved(c, &saved)
+	return u.saved(c, api, &saved)
 }
 
 // download saves a snapshot to a local file, and verifies it.
@@ -84,7 +86,7 @@ func (u commands) download(c *cli.Context, api *client.Client, path string) erro
 		return fmt.Errorf("snapshot: %w", err)
 	}
 	saved.File.Name, saved.File.Seq, saved.File.Time = path, saved.Manifest.Head.Size, saved.Manifest.Created
-	return u.saved(c, &saved)
+	return u.saved(c, api, &saved)
 }
 
 // receiveSnapshot writes a new snapshot to w, and verifies it on the way. So it encrypts here, and not on the node.
@@ -116,11 +118,12 @@ func receiveSnapshot(
 }
 
 // saved shows a new snapshot. It returns an error if the snapshot lacks data that was requested.
-func (u commands) saved(c *cli.Context, s *core.SnapshotSaved) error {
+func (u commands) saved(c *cli.Context, api *client.Client, s *core.SnapshotSaved) error {
 	m, accepted := &s.Manifest, ui.ListFlag(c, "accept-missing")
 	err := u.Show(c, s, func() error {
 		u.Say("%s %s   %s   %d records of %s\n", u.completeMark(m, accepted...), s.File.Name, table.Size(s.File.Bytes),
 			m.Head.Size, m.Head.Origin)
+		u.printVolumeAges(c.Context, api, m)
 		u.printMissing(m, c.Bool("encrypt"))
 		return nil
 	})
@@ -134,4 +137,26 @@ func (u commands) saved(c *cli.Context, s *core.SnapshotSaved) error {
 	return ui.Failed("the snapshot is saved, but lacks data: %s", table.Clean(strings.Join(lacks, ", "))).
 		WithHint("take the missing snapshots of volumes; for a volume that you save in another way, add " +
 			"-accept-missing SERVICE/VOLUME")
+}
+
+// printVolumeAges says how old the data in a snapshot file is: it comes from volume snapshots, not from the volumes.
+func (u commands) printVolumeAges(ctx context.Context, api *client.Client, m *core.Manifest) {
+	if !m.HasVolumes() {
+		return
+	}
+	all, err := connect.All(ctx, api.VolumeSnapshots, client.List{})
+	if err != nil {
+		u.Say("  %s the age of the volumes is not known: %s\n", u.Style.Warn("!"), table.Clean(err.Error()))
+		return
+	}
+
+	for _, s := range all {
+		if !slices.ContainsFunc(m.Artifacts, func(a core.SnapshotArtifact) bool { return a.Digest == s.Key() }) {
+			continue
+		}
+		for _, v := range s.Volumes {
+			u.Say("  volume %s is %s old (volume snapshot %s)\n",
+				core.VolumeID(s.Service, v.Name), table.Span(m.Created.Sub(s.Taken)), s.Name)
+		}
+	}
 }
