@@ -70,7 +70,7 @@ var readers = map[core.Kind]func(entry){
 	core.KindInstanceStatus: entry.readInstanceStatus, core.KindAdvisories: entry.addAdvisories,
 	core.KindTriage: entry.addTriage, core.KindMachine: entry.readMachine,
 	core.KindSchedule: entry.addSnapshots, core.KindDrill: entry.addDrill, core.KindLineage: entry.addRestore,
-	core.KindRecovery: entry.addRecovery,
+	core.KindRecovery: entry.addRecovery, core.KindBackupJob: entry.addBackupJob,
 }
 
 // add reads the next record.

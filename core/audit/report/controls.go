@@ -72,7 +72,7 @@ var Frameworks = []Framework{
 			},
 			{
 				"CC7.1", "Finding changes of configuration",
-				[]string{"violations", "changes", "vulnerabilities", "triage", "advisories"},
+				[]string{"violations", "changes", "vulnerabilities", "unknown", "triage", "advisories"},
 				"What runs is compared with the policies on each change and once a minute, and with the advisories " +
 					"as soon as they are imported.",
 				"Vulnerabilities that no imported advisory knows, and those of the machines' operating systems.",
@@ -85,9 +85,9 @@ var Frameworks = []Framework{
 			},
 			{
 				"CC7.5", "Recovery from incidents",
-				[]string{"restores", "drills"},
+				[]string{"restores", "backup_tests", "drills"},
 				"Restores and drills, with what was restored and how long it took.",
-				"Data of your services: snapshots have the state of instar, and artifacts.",
+				"Data that your services keep outside of their volumes.",
 			},
 			{
 				"CC8.1", "Changes",
@@ -105,14 +105,14 @@ var Frameworks = []Framework{
 			},
 			{
 				"A1.2", "Backups and recovery infrastructure",
-				[]string{"snapshots", "members"},
-				"Scheduled snapshots, those that failed, and the nodes of the cluster.",
-				"Backups of your services' own data, and the places where machines stand.",
+				[]string{"backups", "snapshots", "members"},
+				"Backups and scheduled snapshots, those that failed, and the nodes of the cluster.",
+				"Data outside of volumes or in excluded ones, and the places where machines stand.",
 			},
 			{
 				"A1.3", "Tests of recovery",
-				[]string{"drills"},
-				"Drills that restored a snapshot into a scratch directory and verified all of it.",
+				[]string{"backup_tests", "drills"},
+				"Checks and restores of backups, and drills that restored a snapshot into a scratch directory.",
 				"Tests of your recovery plan with people.",
 			},
 		},
@@ -158,9 +158,9 @@ var Frameworks = []Framework{
 			},
 			{
 				"5.30", "Readiness of technology for continuity",
-				[]string{"drills", "restores", "members"},
+				[]string{"backup_tests", "drills", "restores", "members"},
 				"Drills and restores, with how long they took.",
-				"Your goals for recovery, and the data of your services.",
+				"Your goals for recovery, and data outside of volumes.",
 			},
 			{
 				"5.33", "Protection of records",
@@ -194,7 +194,7 @@ var Frameworks = []Framework{
 			},
 			{
 				"8.8", "Technical vulnerabilities",
-				[]string{"vulnerabilities", "triage", "advisories"},
+				[]string{"vulnerabilities", "unknown", "triage", "advisories"},
 				"Which services had known vulnerabilities, for how long, and which were accepted by whom. The age of " +
 					"the advisories is listed.",
 				"Vulnerabilities that no imported advisory knows, and those of the machines' operating systems.",
@@ -207,9 +207,9 @@ var Frameworks = []Framework{
 			},
 			{
 				"8.13", "Backups",
-				[]string{"snapshots", "drills"},
-				"Scheduled snapshots, those that failed, and drills with them.",
-				"Backups of your services' own data.",
+				[]string{"backups", "backup_tests", "snapshots", "drills"},
+				"Backups and scheduled snapshots, those that failed, and checks, restores and drills with them.",
+				"Data outside of volumes or in excluded ones.",
 			},
 			{
 				"8.14", "Redundancy",

@@ -10,7 +10,7 @@ import (
 
 // edition is the digest of a page that is made of the same records each time. If it changes, old reports can no longer
 // be computed again: raise Edition, and put the new digest here.
-const edition = "3 84e1801c339b2d8bfd5811071ff6a843976206b262f321c6650bb3cc7f4059bf"
+const edition = "4 ae36afa411d9decfa4fae22393736515b4c2b6da22f50be72c070323bafa90ae"
 
 func TestEdition(t *testing.T) {
 	l := quarter(t, "KEY")

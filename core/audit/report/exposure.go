@@ -40,6 +40,14 @@ type artifactFindings struct {
 	seq     uint64
 }
 
+// endReason says how a vulnerability ends that the artifact is not known to have; empty: it is gone.
+func (a *artifactFindings) endReason() string {
+	if len(a.unknown) > 0 {
+		return "not found any more, but not all of the content is known"
+	}
+	return ""
+}
+
 type finding struct {
 	values map[string]string
 	seq    uint64   // the first record that has it
@@ -218,7 +226,7 @@ func (e entry) compareService(service string) {
 	}
 	for name := range open {
 		if _, still := known.found[name]; !still {
-			e.endVulnerability(service, name, "", s.seq, revision.seq, known.seq)
+			e.endVulnerability(service, name, known.endReason(), s.seq, revision.seq, known.seq)
 		}
 	}
 }

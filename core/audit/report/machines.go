@@ -47,7 +47,7 @@ func (e entry) compareMachine(node string) {
 	switch {
 	case known == nil:
 	case len(known.found) == 0 && h.has != nil:
-		e.c.addExposure("machines", h.has, e.rec.Txn.Meta.Time, "", []uint64{h.seq, known.seq})
+		e.c.addExposure("machines", h.has, e.rec.Txn.Meta.Time, known.endReason(), []uint64{h.seq, known.seq})
 		h.has = nil
 	case len(known.found) > 0 && h.has == nil:
 		records, packages := []uint64{h.seq}, []string(nil)
@@ -60,11 +60,8 @@ func (e entry) compareMachine(node string) {
 	}
 }
 
-// addUnknown adds what may have the vulnerability of the report, as far as is known.
+// addUnknown adds what may have vulnerabilities that the other tables lack.
 func (c *collector) addUnknown() {
-	if c.subject == "" {
-		return
-	}
 	add := func(what, artifact, bill string, records ...uint64) {
 		why := "nothing is known of what is inside"
 		if known := c.exposed.assessments[bill]; known != nil {

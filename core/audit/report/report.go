@@ -12,7 +12,7 @@ const Format = 1
 
 // Edition must be increased whenever the same records would result in another report: other rows, controls or texts.
 // For a report of another edition, Verify checks only the signature, the checkpoint and the proofs of the records.
-const Edition = 3
+const Edition = 4
 
 // Report has the tables of a report, and the records from which they were made.
 type Report struct {

@@ -174,8 +174,8 @@ var topics = []topic{
 	},
 	{
 		id: "unknown", title: "What is not known",
-		lead: "Services and machines that may have it, too: the content is not known, or the advisories do not " +
-			"cover all of it.",
+		lead: "At the end of the period, these may have had vulnerabilities that no table lists: the content is not " +
+			"known, or the advisories do not cover all of it.",
 		empty:   "All that serves has been compared with the advisories.",
 		columns: []column{{"what", "Service or node", false}, {"artifact", "Artifact", false}, {"why", "Why", false}},
 	},
@@ -183,7 +183,7 @@ var topics = []topic{
 		id: "vulnerabilities", title: "Services with vulnerabilities",
 		lead: "Known vulnerabilities of the severities critical and high, and those that attackers use, from when " +
 			"they were known in what had a service's traffic until it had none of it.",
-		empty: "No service had such a vulnerability, as far as the advisories tell.",
+		empty: "No service is known to have had such a vulnerability. See “What is not known”.",
 		columns: []column{
 			{"service", "Service", false},
 			{"vulnerability", "Vulnerability", false},
@@ -281,6 +281,8 @@ var topics = []topic{
 		},
 		figures: []figure{{"revoked", has("revoked")}},
 	},
+	backupsTopic,
+	backupTestsTopic,
 	{
 		id: "snapshots", title: "Scheduled snapshots",
 		lead:  "Snapshots that were made by hand are not recorded.",
@@ -325,7 +327,7 @@ func topicsOf(framework string) []topic {
 	}
 	var out []topic
 	for i := range topics {
-		if id := topics[i].id; ids == nil && !slices.Contains([]string{"instances", "machines", "unknown"}, id) ||
+		if id := topics[i].id; ids == nil && !slices.Contains([]string{"instances", "machines"}, id) ||
 			slices.Contains(ids, id) {
 			out = append(out, topics[i])
 		}
