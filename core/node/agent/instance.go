@@ -3,7 +3,6 @@ package agent
 import (
 	"cmp"
 	"context"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/node/agent/health"
 	"github.com/instarhq/instar/core/node/agent/report"
+	"github.com/instarhq/instar/core/node/output/archive"
 	"github.com/instarhq/instar/core/platform/cause"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
@@ -43,7 +43,7 @@ type worker struct {
 	stops atomic.Bool   // the instance must stop with its machine, whatever its desired state is
 	done  chan struct{} // closed when run has returned
 
-	hidden atomic.Pointer[strings.Replacer] // see hider
+	hidden atomic.Pointer[archive.Hider] // see hider
 
 	freezes  health.Freezes // for snapshots of volumes
 	freezing sync.Mutex     // a snapshot and the round of a copy take turns

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/node/output/archive"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 )
@@ -49,7 +50,7 @@ func (w *worker) secrets(ctx context.Context) (map[string][]byte, error) {
 
 // hider returns what removes the instance's secrets from a text; nil if it has none. The worker keeps it, because
 // voters give no values for an instance that must be destroyed.
-func (w *worker) hider(ctx context.Context) (*strings.Replacer, error) {
+func (w *worker) hider(ctx context.Context) (*archive.Hider, error) {
 	if inst := w.instance(); w.hidden.Load() == nil && w.agent.usesSecrets(inst.Service, inst.Revision) {
 		if _, err := w.secrets(ctx); err != nil {
 			return nil, err
@@ -88,7 +89,7 @@ func (w *worker) withoutSecrets(ctx context.Context, lines []core.LogLine) []cor
 const minSecretLine = 4
 
 // replaceSecrets replaces secrets by their names, also when they are encoded in URLs, JSON or base64.
-func replaceSecrets(values map[string][]byte) *strings.Replacer {
+func replaceSecrets(values map[string][]byte) *archive.Hider {
 	type found struct{ text, name string }
 	var list []found
 	for name, value := range values {
@@ -121,5 +122,5 @@ func replaceSecrets(values map[string][]byte) *strings.Replacer {
 	for _, f := range slices.Compact(list) {
 		pairs = append(pairs, f.text, "(secret "+f.name+")")
 	}
-	return strings.NewReplacer(pairs...)
+	return archive.NewHider(pairs...)
 }

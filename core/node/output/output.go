@@ -15,6 +15,7 @@ import (
 	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/logline"
 )
 
 // path serves the output of this node's instances to other members.
@@ -50,7 +51,7 @@ func (s *Source) Logs(
 		return err
 	}
 	err = driver.Logs(ctx, instance, sdk.LogOptions{Follow: follow, Tail: tail}, func(out sdk.LogLine) error {
-		return line(core.LogLine{Time: out.Time, Stream: out.Stream, Text: out.Text})
+		return line(core.LogLine{Time: out.Time, Stream: out.Stream, Text: logline.MarkCut(out.Text)})
 	})
 	return driverhost.Error(err)
 }

@@ -175,10 +175,18 @@ func (r *logReader) readService(service string) error {
 	return nil
 }
 
-// printLastEnded shows why a service has no running instance. That is an addition, so it ignores errors.
+// printLastEnded shows why a service has no running instance. That is an addition, so it does not fail.
 func (r *logReader) printLastEnded(service string) {
-	ended, _ := r.api.EndedLogs(r.c.Context, service, "")
-	if len(ended.Instances) == 0 {
+	ended, err := r.api.EndedLogs(r.c.Context, service, "")
+	switch {
+	case err != nil:
+		r.SayErr("%s has no healthy instance, and the output of ended ones cannot be read: %v\n", service, err)
+		return
+	case len(ended.Instances) == 0 && len(ended.Unreachable) > 0:
+		r.SayErr("%s has no healthy instance. Unreachable nodes may have its output: %s\n",
+			service, strings.Join(ended.Unreachable, ", "))
+		return
+	case len(ended.Instances) == 0:
 		r.SayErr("%s has no healthy instance and no output: `instar status %[1]s` says why\n", service)
 		return
 	}

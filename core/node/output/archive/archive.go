@@ -103,6 +103,7 @@ func (a *Archive) countWritten(size int64) error {
 
 // usage is what a service has in the archive.
 type usage struct {
+	service  string
 	segments []segment // by their last write
 	size     int64
 }
@@ -134,7 +135,7 @@ func (a *Archive) pruneLocked() error {
 		all, total, failed = append(all, u), total+u.size, cmp.Or(failed, err)
 	}
 	for limit := a.sizeLimit(total); total > limit; {
-		freed, err := slices.MaxFunc(all, func(a, b *usage) int { return cmp.Compare(a.size, b.size) }).removeOldest()
+		freed, err := a.displaceOldest(slices.MaxFunc(all, func(a, b *usage) int { return cmp.Compare(a.size, b.size) }))
 		total, failed = total-freed, cmp.Or(failed, err)
 	}
 	return failed
@@ -156,12 +157,16 @@ func (a *Archive) sizeLimit(used int64) int64 {
 func (a *Archive) removeExpired(service string) (u *usage, failed error) {
 	segments, positions := a.list(service)
 	slices.SortStableFunc(segments, func(a, b segment) int { return a.modified.Compare(b.modified) })
-	u = &usage{segments: segments}
+	u = &usage{service: service, segments: segments}
 	for _, s := range segments {
 		u.size += s.size
 	}
-	for len(u.segments) > maxSegments || len(u.segments) > 0 && u.segments[0].modified.Before(a.oldest()) {
+	for len(u.segments) > 0 && u.segments[0].modified.Before(a.oldest()) {
 		_, err := u.removeOldest()
+		failed = cmp.Or(failed, err)
+	}
+	for len(u.segments) > maxSegments {
+		_, err := a.displaceOldest(u)
 		failed = cmp.Or(failed, err)
 	}
 	running := a.recordingsOf(service)

@@ -93,7 +93,7 @@ func (d *driver) source(id string, revision int) Source {
 	service, _, _ := strings.Cut(id, "-")
 	return Source{
 		Service: service, Instance: id, Revision: revision, Logs: d.logs,
-		Hider: func(context.Context) (*strings.Replacer, error) { return strings.NewReplacer("hunter2", "(pw)"), nil },
+		Hider: func(context.Context) (*Hider, error) { return NewHider("hunter2", "(pw)"), nil },
 	}
 }
 
@@ -233,7 +233,7 @@ func TestLinesWaitForTheSecretsAndTheDisk(t *testing.T) {
 	a, d := newArchive(t, Limits{}), &driver{}
 	source, failures := d.source("web-a", 1), 1
 	hider := source.Hider
-	source.Hider = func(ctx context.Context) (*strings.Replacer, error) {
+	source.Hider = func(ctx context.Context) (*Hider, error) {
 		failures--
 		if failures == 0 {
 			return nil, errors.New("no voter")
@@ -267,6 +267,9 @@ func TestLimits(t *testing.T) {
 	kept := found(t.Context(), a, core.LogSearch{Service: "noise"})
 	if len(kept) < 900 || len(kept) > 1100 || kept[len(kept)-1] != "last" {
 		t.Errorf("%d lines of 1 KB are kept, want the last MiB", len(kept))
+	}
+	if kept[0] != "MISSING" {
+		t.Error("the search does not say that lines were removed")
 	}
 	wantLines(t, a, core.LogSearch{}, "rare")
 

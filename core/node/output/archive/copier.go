@@ -8,13 +8,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/durable"
+	"github.com/instarhq/instar/sdk/kit/logline"
 )
 
 const (
@@ -38,6 +39,7 @@ var (
 type copier struct {
 	archive *Archive
 	source  Source
+	bytes   atomic.Int64 // of the lines that this process has copied
 
 	mu       sync.Mutex
 	writer   writer
@@ -118,9 +120,9 @@ func (c *copier) copy(ctx context.Context, follow bool, attached func()) (err er
 }
 
 func (c *copier) read(ctx context.Context, opts sdk.LogOptions, from *position, attached func()) error {
-	seekers := [2]seeker{{copied: from.Streams[0], emit: c.store}, {copied: from.Streams[1], emit: c.store}}
+	seekers := c.newSeekers(from)
 	var (
-		hider    *strings.Replacer
+		hider    *Hider
 		refused  error
 		hasBegun bool
 	)
@@ -134,9 +136,7 @@ func (c *copier) read(ctx context.Context, opts sdk.LogOptions, from *position, 
 			hasBegun = true
 			attached()
 		}
-		if hider != nil {
-			line.Text = hider.Replace(line.Text)
-		}
+		line.Text = hider.Replace(line.Text)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		seekers[streamIndex(line)].add(line)
@@ -152,8 +152,28 @@ func (c *copier) read(ctx context.Context, opts sdk.LogOptions, from *position, 
 	return nil
 }
 
+// newSeekers returns the seekers of a read. If it has none of the copied lines, they store a line that names the gap.
+func (c *copier) newSeekers(from *position) *[2]seeker {
+	seekers := &[2]seeker{{copied: from.Streams[0]}, {copied: from.Streams[1]}}
+	mayHaveGap := from.Streams[0].Count+from.Streams[1].Count > 0
+	emit := func(line markedLine) {
+		// A new line of one stream may come before the copied lines of the other.
+		isLater := line.Time.After(from.newest()) || line.Time.IsZero() && from.Streams[streamIndex(line.LogLine)].Count > 0
+		hasOverlap := seekers[0].hasOverlap || seekers[1].hasOverlap
+		hasGap := mayHaveGap && isLater && !hasOverlap
+		if hasGap && line.Text != logline.Dropped {
+			gap := core.LogLine{Time: line.Time, Stream: line.Stream, Text: logline.Dropped}
+			c.store(markedLine{gap, c.position.Streams[streamIndex(gap)]})
+		}
+		mayHaveGap = false
+		c.store(line)
+	}
+	seekers[0].emit, seekers[1].emit = emit, emit
+	return seekers
+}
+
 // begin checks the first line of a read, and returns what removes the secrets.
-func (c *copier) begin(ctx context.Context, first core.LogLine, tail int, from *position) (*strings.Replacer, error) {
+func (c *copier) begin(ctx context.Context, first core.LogLine, tail int, from *position) (*Hider, error) {
 	if tail > 0 && (first.Time.IsZero() || first.Time.After(from.newest().Add(-overlap))) {
 		return nil, errGap
 	}
@@ -172,6 +192,7 @@ func (c *copier) store(marked markedLine) {
 	line, p := marked.LogLine, &c.position
 	p.Streams[streamIndex(line)] = marked.mark
 	p.Lines++
+	c.bytes.Add(int64(len(line.Text)))
 	// A line without a time is as old as the one before it. If the driver gives no times, it gets the current one.
 	now := time.Now()
 	if p.newest().IsZero() || line.Time.After(now) {

@@ -84,6 +84,8 @@ type seeker struct {
 	isPast   bool
 	held     []markedLine // they are new, unless the copied line is still to come
 	heldSize int
+
+	hasOverlap bool // the read has a line that was copied before
 }
 
 func (s *seeker) add(line core.LogLine) {
@@ -99,9 +101,12 @@ func (s *seeker) add(line core.LogLine) {
 		s.emit(marked)
 	case s.at.hasTextOf(s.copied):
 		s.held, s.heldSize, s.isPast = nil, 0, !isBefore
+		s.hasOverlap = true
 	case isRetimed || s.copied.Time.IsZero():
 		// Without times the count is only an upper bound, because the driver may have dropped lines since.
 		s.hold(marked)
+	default:
+		s.hasOverlap = true
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +16,11 @@ const (
 	// drivers poll their backend for that.
 	firstPause   = time.Minute
 	longestPause = 12 * time.Minute
+	// A new instance is read after earlyPause, and then after twice the last pause, up to firstPause. If a read has
+	// busyLines or busyBytes, the instance is followed before its driver drops lines.
+	earlyPause = 4 * time.Second
+	busyLines  = 500
+	busyBytes  = 256 << 10
 	// quietAfter is the time without output after which an instance is no longer followed.
 	quietAfter = 5 * time.Minute
 	// catchUpTimeout is how long a search, or the destruction of an instance, waits for the driver's lines.
@@ -34,7 +38,7 @@ type Source struct {
 	// Logs is the method of sdk.Compute, for this instance.
 	Logs func(ctx context.Context, opts sdk.LogOptions, line func(sdk.LogLine) error) error
 	// Hider returns what removes the instance's secrets from a line; nil if it has none.
-	Hider func(ctx context.Context) (*strings.Replacer, error)
+	Hider func(ctx context.Context) (*Hider, error)
 }
 
 // Recording copies the output of one instance to the archive. It follows an instance that writes, and reads a quiet one
@@ -126,24 +130,32 @@ func (r *Recording) run(ctx context.Context) {
 	if isForwarded { // the instance is always followed, so a pause comes only after an error
 		shortest, longest = 100*time.Millisecond, 30*time.Second
 	}
-	pause, isActive := shortest, false
-	req := r.rest(ctx, pause)
+	pause, early, isActive := shortest, earlyPause, false
+	req := r.rest(ctx, min(early, pause))
 	r.copier = newCopier(r.archive, r.source)
-	for isFirst := true; !req.isLast && ctx.Err() == nil; isFirst = false {
-		before := r.copier.lines()
+	for !req.isLast && ctx.Err() == nil {
+		before, bytesBefore := r.copier.lines(), r.copier.bytes.Load()
 		err := r.copier.catchUp(ctx)
 		if req.answer != nil {
 			req.answer <- err
 		}
+
 		// Most programs write when they start. That does not make them active.
-		isActive = err == nil && (isActive || isForwarded || !isFirst && r.copier.lines() > before)
+		read := r.copier.lines() - before
+		isBusy := read >= busyLines || r.copier.bytes.Load()-bytesBefore >= busyBytes
+		isWriting := read > 0 && early == firstPause
+		isActive = err == nil && (isActive || isForwarded || isBusy || isWriting)
 		req = request{}
 		if isActive {
 			req = r.follow(ctx)
 		}
-		pause = min(4*pause, longest)
+
+		pause, early = min(4*pause, longest), min(2*early, firstPause)
 		if r.copier.lines() > before {
 			pause = shortest
+		}
+		if early < firstPause {
+			pause = min(pause, early)
 		}
 		if req.answer == nil {
 			isActive = false
@@ -202,6 +214,8 @@ func (r *Recording) finish(ctx context.Context, last request, isActive bool) {
 	defer answer()
 	if errors.Is(err, errSecrets) {
 		r.copier.note("(not shown, because " + err.Error() + ")")
+	} else if err != nil && r.copier.lines() > 0 {
+		r.copier.note("(instar: the last lines may be missing: " + err.Error() + ")")
 	}
 	if err != nil || !last.isRunning {
 		return

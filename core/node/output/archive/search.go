@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -10,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/logline"
 )
 
 // Search yields the matching lines in the order of time, up to the newest that the drivers have.
@@ -19,11 +21,15 @@ func (a *Archive) Search(ctx context.Context, search core.LogSearch) iter.Seq[co
 			yield(core.LogEntry{Node: a.cfg.Node, Missing: "it keeps no output, because its max_size is 0"})
 			return
 		}
-		if err := a.catchUp(ctx, &search); err != nil && !yield(core.LogEntry{Node: a.cfg.Node, Missing: err.Error()}) {
+
+		err := a.catchUp(ctx, &search)
+		segments, _ := a.list(search.Service)
+		search.Since = a.startOf(ctx, segments, search)
+		err = cmp.Or(err, a.checkComplete(&search))
+		if err != nil && !yield(core.LogEntry{Node: a.cfg.Node, Missing: err.Error()}) {
 			return
 		}
-		segments, _ := a.list(search.Service)
-		a.searchSegments(ctx, segments, search)(yield)
+		Tail(Merge(a.parts(ctx, segments, &search)), search.Tail)(yield)
 	}
 }
 
@@ -49,18 +55,26 @@ func (a *Archive) catchUp(ctx context.Context, search *core.LogSearch) error {
 }
 
 func (a *Archive) searchSegments(ctx context.Context, all []segment, search core.LogSearch) iter.Seq[core.LogEntry] {
+	search.Since = a.startOf(ctx, all, search)
+	return Tail(Merge(a.parts(ctx, all, &search)), search.Tail)
+}
+
+// startOf returns the time from which a search must read.
+func (a *Archive) startOf(ctx context.Context, all []segment, search core.LogSearch) time.Time {
 	search.Since = later(search.Since, a.oldest())
 	if search.Tail > 0 {
 		search.Since = later(search.Since, startOfTail(a.parts(ctx, all, &search), search.Tail))
 	}
-	return Tail(Merge(a.parts(ctx, all, &search)), search.Tail)
+	return search.Since
 }
 
 // startOfTail returns a time since which the parts have n lines, so that older files need not be read.
 func startOfTail(parts []Part, n int) time.Time {
 	for _, part := range slices.Backward(parts) {
-		for range part.Entries {
-			n--
+		for entry := range part.Entries {
+			if entry.Missing == "" {
+				n--
+			}
 			if n == 0 {
 				return part.Start
 			}
@@ -89,11 +103,19 @@ func (a *Archive) matches(ctx context.Context, s *segment, search *core.LogSearc
 		if ctx.Err() != nil {
 			return
 		}
+		isPastEnd := false // of the search, at the previous line
 		for line, err := range s.lines() {
 			if err != nil {
 				yield(core.LogEntry{Node: a.cfg.Node, Missing: err.Error()})
 				return
 			}
+
+			isGap := line.Text == logline.Dropped && !line.Time.Before(search.Since) && !isPastEnd
+			if isGap && !yield(a.droppedEntry(s.instance, line.Time)) {
+				return
+			}
+			isPastEnd = !search.Until.IsZero() && line.Time.After(search.Until)
+
 			if search.Matches(line) &&
 				!yield(core.LogEntry{Instance: s.instance, Revision: s.revision, Node: a.cfg.Node, Line: line}) {
 				return

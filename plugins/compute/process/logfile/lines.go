@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/logline"
 )
 
 // maxLine is the largest length of a line. Longer ones are cut.
@@ -145,7 +146,7 @@ func (l *lines) timeAt(offset int64) time.Time {
 	return time.Time{}
 }
 
-// fill reads more data and skips holes. It returns false at the end.
+// fill reads more data and skips holes, for which it sets the next line. It returns false at the end.
 func (l *lines) fill() (bool, error) {
 	if l.pos >= l.end {
 		return false, nil
@@ -153,6 +154,7 @@ func (l *lines) fill() (bool, error) {
 	data, err := unix.Seek(int(l.file.Fd()), l.pos, unix.SEEK_DATA)
 	if err == nil && data > l.pos {
 		l.pos, l.buf, l.cut = data, nil, true
+		l.next = &sdk.LogLine{Time: l.timeAt(data), Stream: l.name, Text: logline.Dropped}
 	}
 	chunk := make([]byte, min(32<<10, max(0, l.end-l.pos)))
 	n, err := l.file.ReadAt(chunk, l.pos)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/instarhq/instar/plugins/compute/process/logfile"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/logline"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
@@ -200,7 +201,7 @@ func TestFastWriter(t *testing.T) {
 	if largest > 25<<20 {
 		t.Errorf("the file took up to %d bytes", largest)
 	}
-	lines := l.read(sdk.LogOptions{})
+	lines := l.read(sdk.LogOptions{})[1:] // after the line that names the gap
 	if len(lines) < 3 || len(lines) > 11 {
 		t.Fatalf("%d lines of 100 kB are left of a limit of 1 MiB", len(lines))
 	}
@@ -231,6 +232,10 @@ func TestNoGapAtTheEnd(t *testing.T) {
 	}
 	l.eventually("the file is within its limit", func() bool { return used(l.out) <= 128<<10+8192 })
 	lines := texts(l.read(sdk.LogOptions{}))
+	if lines[0] != logline.Dropped {
+		t.Fatalf("the first line is %q, and does not name the gap", lines[0])
+	}
+	lines = lines[1:]
 	first := last - len(lines) + 1
 	for n, text := range lines {
 		if text != fmt.Sprint(first+n) {
