@@ -192,3 +192,19 @@ service "t" {
 		t.Errorf("got %+v", got)
 	}
 }
+
+func TestProblemsOfVariableFilesShowNoValue(t *testing.T) {
+	for _, line := range []string{
+		`PW="hunter2"`, `PW=hunter2`, `PW='hunter2'`, `export PW="hunter2"`, `URL=pg://u:hunter2@db`, `port="hunter2"`,
+		`port=hunter2`, `port=x-hunter2`, `port=hunter2(1)`, "PW=\"hunter2\"\nPW=\"hunter2\"", `{"port": "hunter2"}`,
+	} {
+		file := filepath.Join(write(t, map[string]string{".env": line + "\n"}), ".env")
+		_, sources, diags := tryEvaluate(t, `variable "port" { type = number }`, spec.Options{VarFiles: []string{file}})
+
+		var out strings.Builder
+		err := spec.Format(&out, diags, sources.Files(), false, 0)
+		if err != nil || strings.Contains(out.String(), "hunter2") || !strings.Contains(out.String(), file) {
+			t.Errorf("%s: %v\n%s", line, err, &out)
+		}
+	}
+}

@@ -166,8 +166,8 @@ func (e *evaluation) fileValues(path string, values map[string]*given) {
 		e.jsonValues(path, text, values)
 		return
 	}
+	// The file is not added to the sources, because Format would print its lines, which may have passwords.
 	file, diags := parseText(text, path)
-	e.sources.files[path] = file // for Format
 	e.add(unquoted(text, path, diags))
 	if diags.HasErrors() {
 		return
