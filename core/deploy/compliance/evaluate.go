@@ -100,13 +100,31 @@ func ActiveExceptions(r state.Reader, now time.Time) []core.PolicyException {
 	return out
 }
 
-// Nodes returns all nodes, sorted by name.
+// Nodes returns all nodes, sorted by name. A node that is down has no targets, because their health is unknown.
 func Nodes(r state.Reader) []core.Node {
 	var out []core.Node
 	for _, n := range state.Nodes.All(r) {
+		if isDown(r, n.Name) {
+			n.Targets = nil
+		}
 		out = append(out, n)
 	}
 	return out
+}
+
+func isDown(r state.Reader, node string) bool {
+	status, _ := state.NodeStatuses.Get(r, node)
+	return status.State == core.NodeDown
+}
+
+// copiesBehind counts the declared copies of a service's volumes that are not known to be current.
+func copiesBehind(r state.Reader, service string) int {
+	group, isReplicated := state.ReplicatedOf(r, service)
+	behind := group.Copies - state.CurrentCopies(r, service)
+	if isReplicated && isDown(r, group.Node) {
+		behind++
+	}
+	return max(0, behind)
 }
 
 // RunningService returns a service as it runs, and false if it has no active revision or is being deleted.
@@ -117,8 +135,7 @@ func RunningService(r state.Reader, name string, now time.Time) (policy.Service,
 	}
 	out, runs := serviceWith(r, &svc, svc.Active, now)
 	// Only here: a copy that is behind must keep no revision from starting.
-	group, _ := state.ReplicatedOf(r, name)
-	out.Declared.CopiesBehind = max(0, group.Copies-state.CurrentCopies(r, name))
+	out.Declared.CopiesBehind = copiesBehind(r, name)
 	return out, runs
 }
 
