@@ -111,6 +111,7 @@ func (x *Exchange) KeepCopies(ctx context.Context, copies *Copies) error {
 		defer watch.Stop()
 		for retry.Pause(ctx, copyDelay) == nil {
 			watch.Take()
+			_, _ = x.updateRetention(time.Now()) // the next Prune reports the error
 			keys, wait := copies.due(x.wantedCopies(view()))
 			if len(keys) > 0 {
 				x.copySome(ctx, copies, keys)

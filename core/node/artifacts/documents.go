@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -130,9 +131,12 @@ func (x *Exchange) KeepDocuments(ctx context.Context) error {
 	watch := x.State.Watch(core.KindBill, core.KindAdvisories, core.KindMember)
 	defer watch.Stop()
 	again := retry.Backoff{First: time.Second, Most: time.Minute}
-	for {
-		x.dropDocuments(time.Now())
+	for dropped := time.Now(); ; {
 		pause := keepDocument / 4
+		if time.Since(dropped) >= pause && x.canDelete(ctx) {
+			dropped = time.Now()
+			x.dropDocuments(dropped)
+		}
 		if x.fetchDocuments(ctx) {
 			again.Reset()
 		} else {
@@ -167,11 +171,17 @@ func (x *Exchange) fetchDocuments(ctx context.Context) bool {
 }
 
 func (x *Exchange) dropDocuments(now time.Time) {
-	needed := referred(x.State.View())
+	needed, err := x.retainedDigests(documents, now)
+	if err != nil {
+		x.log.Warn("cannot prune documents", "error", err)
+		return
+	}
+	slices.Sort(needed)
+
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for key, path := range x.kept {
-		if key.driver != documents || needed[key.digest] {
+		if _, isNeeded := slices.BinarySearch(needed, string(key.digest)); key.driver != documents || isNeeded {
 			continue
 		}
 		info, err := os.Stat(path)

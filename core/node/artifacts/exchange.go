@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -34,6 +35,8 @@ type Config struct {
 	Uploads *uploads.Store
 	Logger  hclog.Logger
 
+	// Current waits until State has everything that the cluster has committed.
+	Current func(context.Context) error
 	// CheckVolumes refuses sources of volumes that this node does not allow for a service.
 	CheckVolumes func(service string, volumes []core.VolumeSpec) error
 	// ReadBackup calls use with the export of an image, if a backup has one.
@@ -50,6 +53,8 @@ type Exchange struct {
 	mu   sync.Mutex
 	kept map[artifactKey]string // files of a restored snapshot that the drivers have not imported yet
 
+	retention retention
+
 	unpackFailures map[artifactKey]error // of the last attempt to unpack each archive of volumes
 }
 
@@ -58,7 +63,7 @@ type Exchange struct {
 func New(config Config) (*Exchange, error) {
 	x := &Exchange{
 		Config: config, log: config.Logger.Named("artifacts"), exports: make(chan struct{}, maxExports),
-		wake: make(chan struct{}, 1),
+		wake: make(chan struct{}, 1), retention: retention{pinned: map[string]time.Time{}},
 	}
 	if err := x.Load(); err != nil {
 		return nil, err

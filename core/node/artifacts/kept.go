@@ -84,7 +84,7 @@ func (x *Exchange) Load() error {
 	found := map[artifactKey]string{}
 	root := filepath.Join(x.DataDir, keptDir)
 	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || !entry.Type().IsRegular() {
+		if err != nil || !entry.Type().IsRegular() || entry.Name() == retentionFile {
 			return err
 		}
 		key := artifactKey{filepath.Base(filepath.Dir(path)), core.Digest("sha256:" + entry.Name())}
@@ -110,6 +110,10 @@ func (x *Exchange) Load() error {
 // Run imports the stored artifacts into the drivers of this node. Artifacts of missing drivers stay available for other
 // nodes, as long as a service needs them.
 func (x *Exchange) Run(ctx context.Context) error {
+	if err := x.State.Ready(ctx); err != nil {
+		return err
+	}
+
 	tick := time.NewTicker(importEvery)
 	defer tick.Stop()
 	refused := map[artifactKey]bool{} // refused by the driver; the next daemon retries them
@@ -149,10 +153,13 @@ func (x *Exchange) waiting() []artifactKey {
 // handOver imports a stored artifact into every target of its driver, and then deletes the file.
 func (x *Exchange) handOver(ctx context.Context, key artifactKey) error {
 	if key.driver == core.VolumesDriver {
+		if _, isKnown := volumeSnapshot(x.State.View(), key); !isKnown && !x.canDelete(ctx) {
+			return nil
+		}
 		return x.unpackVolumes(ctx, key)
 	}
 	targets := x.targets(key.driver)
-	if len(targets) == 0 && x.needed(key) {
+	if len(targets) == 0 && !x.isObsolete(ctx, key) {
 		return nil
 	}
 	for _, target := range targets {
@@ -170,6 +177,15 @@ func (x *Exchange) handOver(ctx context.Context, key artifactKey) error {
 	delete(x.kept, key)
 	x.mu.Unlock()
 	return os.Remove(path)
+}
+
+// isObsolete reports whether an artifact is certainly not needed.
+func (x *Exchange) isObsolete(ctx context.Context, key artifactKey) bool {
+	if x.needed(key) || !x.canDelete(ctx) {
+		return false
+	}
+	retained, err := x.retainedDigests(key.driver, time.Now())
+	return err == nil && !slices.Contains(retained, string(key.digest))
 }
 
 func (x *Exchange) needed(key artifactKey) bool {

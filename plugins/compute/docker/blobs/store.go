@@ -85,11 +85,18 @@ func (s *Store) read(image digest.Digest, use func(parts) error) error {
 	if err == nil {
 		err = use(p)
 	}
-	if errors.Is(err, errDamaged) || errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, errDamaged) || s.isMissingPart(image, err) {
 		_, removing := s.Remove(image)
 		return sdk.NotFound("this node's copy of image %s was damaged: %w", image, errors.Join(err, removing))
 	}
 	return durable.Explain(err, s.dir)
+}
+
+// isMissingPart reports whether an error says that a file of an image is gone. The receiver of an image may lack a
+// file, too, such as the socket of the engine.
+func (s *Store) isMissingPart(image digest.Digest, err error) bool {
+	var failed *fs.PathError
+	return errors.As(err, &failed) && errors.Is(failed, fs.ErrNotExist) && filepath.Dir(failed.Path) == s.path(image, "")
 }
 
 // copyVerified writes the content of a file, and returns errDamaged at its end if that has another digest.

@@ -165,3 +165,13 @@ func TestSharedLayer(t *testing.T) {
 		t.Errorf("a damaged image must be removed: %v", err)
 	}
 }
+
+func TestFailureOfTheReceiverRemovesNothing(t *testing.T) {
+	s := storeWith(t, classic.with(nil))
+	r, w := io.Pipe()
+	must(t, r.CloseWithError(&os.PathError{Op: "open", Path: "/run/docker.sock", Err: os.ErrNotExist}))
+
+	if err := s.Export(sum(config), w); err == nil || !s.Has(sum(config)) {
+		t.Errorf("after %v, the store has the image: %v", err, s.Has(sum(config)))
+	}
+}

@@ -31,7 +31,9 @@ func (s *Store) Prune(keep, used []string) (freed int64, err error) {
 		name := strings.TrimSuffix(filepath.Base(file), ".json")
 		digest := digestOf(name)
 		fetched[digest] = true
-		if inUse[name] || wanted[digest] && s.intact(name) {
+		// Without its blob, a tree is the last copy, even if it cannot be verified now.
+		isKept := wanted[digest] && (!exists(s.blob(digest)) || s.intact(name))
+		if inUse[name] || isKept {
 			continue
 		}
 		n, err := s.removeTree(name)
