@@ -56,6 +56,7 @@ func pinArtifacts(ctx context.Context, a *attempt) error {
 			pinned, err := a.engine.pinArtifact(pinning, d)
 			// The engines know the id of an uploaded image once it runs, and that must cause no rollout.
 			if earlier, ok := earlierUpload(a.r, d); ok && (core.IsNotFound(err) || pinned.Digest == earlier.Digest) {
+				a.warnings[d.Name] = warnOfOtherUploads(a.r, d, earlier)
 				d.Spec.Artifact = earlier
 				continue
 			}
@@ -94,6 +95,9 @@ func pinError(d *core.Declared, err error) error {
 	wrapped.Message, wrapped.Err = fmt.Sprintf("service %q, artifact %q: %s", d.Name, source, cause.Error()), nil
 	if wrapped.Object == "" {
 		wrapped.Object = core.ArtifactObject(d.Name)
+	}
+	if d.Spec.Artifact.IsUploaded() && wrapped.Code == core.CodeNotFound {
+		wrapped.Hint = "nodes keep the uploads of a service's last three deploys; set source to the files on your machine"
 	}
 	return &wrapped
 }

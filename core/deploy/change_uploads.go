@@ -42,20 +42,56 @@ func pinUploads(ctx context.Context, a *attempt) error {
 	return nil
 }
 
-// earlierUpload returns the artifact of a declaration that names an upload of the service's desired or serving
-// revision, as an exported declaration does, or the id of such an image.
+// earlierUpload returns the artifact of a declaration that names an upload of its service, as an exported declaration
+// does, or the id of such an image. Uploads share their source, so only a checksum selects another one than that of the
+// desired or serving revision.
 func earlierUpload(r state.Reader, d *core.Declared) (core.Artifact, bool) {
 	artifact := d.Spec.Artifact
 	svc, _ := state.Services.Get(r, d.Name)
-	for _, number := range []int{svc.Revision, svc.Active} {
+	numbers := []int{svc.Revision, svc.Active}
+	if artifact.IsUploaded() && artifact.Checksum != "" {
+		numbers = append(numbers, keptRevisions(r, d.Name)...)
+	}
+
+	for _, number := range numbers {
 		revision, _ := state.Revisions.Get(r, core.RevisionID(d.Name, number))
 		had := revision.Spec.Artifact
 		isNamed := artifact.Source == had.Source || artifact.Source == string(had.Digest)
-		if had.IsUploaded() && isNamed && revision.Spec.Compute.Driver == d.Spec.Compute.Driver &&
-			(artifact.Checksum == "" || artifact.Checksum == string(had.Digest)) {
-			artifact.Source, artifact.Digest = had.Source, had.Digest
-			return artifact, true
+		if !had.IsUploaded() || !isNamed || revision.Spec.Compute.Driver != d.Spec.Compute.Driver {
+			continue
+		}
+		switch artifact.Checksum {
+		case "":
+			had.Checksum = ""
+			return had, true
+		case string(had.Digest):
+			return had, true // the checksum of an export causes no rollout
 		}
 	}
 	return artifact, false
+}
+
+// keptRevisions returns the revisions of a service whose artifacts the nodes keep.
+func keptRevisions(r state.Reader, service string) (numbers []int) {
+	kept := state.RollbackArtifacts(r)
+	for _, revision := range state.Revisions.By(r, state.ByService, service) {
+		if _, ok := kept[revision.Spec.Compute.Driver][revision.Spec.Artifact.Digest]; ok {
+			numbers = append(numbers, revision.Number)
+		}
+	}
+	return numbers
+}
+
+// warnOfOtherUploads warns if a declaration may mean another upload than the chosen one.
+func warnOfOtherUploads(r state.Reader, d *core.Declared, chosen core.Artifact) []string {
+	if d.Spec.Artifact.Checksum != "" {
+		return nil
+	}
+	for _, revision := range state.Revisions.By(r, state.ByService, d.Name) {
+		if had := revision.Spec.Artifact; had.Source == d.Spec.Artifact.Source && had.Digest != chosen.Digest {
+			return []string{"several uploads are named " + had.Source + ", and this takes the files of the current one; " +
+				"`instar export " + d.Name + " -revision N` has the checksum that selects those of revision N"}
+		}
+	}
+	return nil
 }

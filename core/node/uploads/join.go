@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -19,11 +20,38 @@ func (s *Store) Dir() string { return s.dir }
 // Join writes the file of an upload with its signatures, calls use with its path, and removes it. CodeNotFound: a piece
 // is missing or was damaged, and the client must send it again.
 func (s *Store) Join(ctx context.Context, service string, upload *core.Upload, use func(path string) error) error {
-	if err := upload.Check(); err != nil {
-		return err
-	}
 	var list bytes.Buffer
 	if err := s.read(service, upload.List, &list); err != nil {
+		return err
+	}
+	return s.withFile(upload, func(file *os.File) error { return s.concatenate(ctx, service, list.String(), file) }, use)
+}
+
+// Receive is Join for an upload that the leader has joined, and sends whole.
+func (s *Store) Receive(upload *core.Upload, content io.Reader, use func(path string) error) error {
+	return s.withFile(upload, func(file *os.File) error {
+		for size := int64(0); ; {
+			if err := scanner.CheckRoom(s.dir); err != nil {
+				return diskError(err)
+			}
+
+			n, err := io.CopyN(file, content, core.MaxPieceBytes)
+			size += n
+			switch {
+			case size > s.limit:
+				return core.Errorf(core.CodeTooLarge, "the upload exceeds this node's max_upload_bytes of %d", s.limit)
+			case errors.Is(err, io.EOF):
+				return nil
+			case err != nil:
+				return err
+			}
+		}
+	}, use)
+}
+
+// withFile calls use with a temporary file that fill has written, and that has the upload's name and signatures.
+func (s *Store) withFile(upload *core.Upload, fill func(*os.File) error, use func(path string) error) error {
+	if err := upload.Check(); err != nil {
 		return err
 	}
 	if err := os.MkdirAll(filepath.Join(s.dir, joinedDir), 0o700); err != nil {
@@ -44,7 +72,7 @@ func (s *Store) Join(ctx context.Context, service string, upload *core.Upload, u
 	if err != nil {
 		return diskError(err)
 	}
-	if err := errors.Join(s.concatenate(ctx, service, list.String(), file), file.Close()); err != nil {
+	if err := errors.Join(fill(file), file.Close()); err != nil {
 		return err
 	}
 	return use(path)
@@ -59,6 +87,9 @@ func (s *Store) concatenate(ctx context.Context, service, list string, file *os.
 		}
 		size += int64(data.Len())
 		if size > s.limit { // a list may repeat a piece
+			s.mu.Lock()
+			_ = s.discard(service) // otherwise the pieces expire
+			s.mu.Unlock()
 			return core.Errorf(core.CodeTooLarge, "the upload exceeds the leader's limit of %d bytes", s.limit).
 				WithHint("%s", hintLimit)
 		}
@@ -93,8 +124,8 @@ func (s *Store) read(service string, piece core.Digest, into *bytes.Buffer) erro
 		// A power cut damages many pieces at once, and the client repeats an upload only a few times.
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if err := errors.Join(os.RemoveAll(filepath.Dir(path)), s.collect(s.limit)); err != nil {
-			return diskError(err)
+		if err := s.discard(service); err != nil {
+			return err
 		}
 	}
 	return core.Errorf(core.CodeNotFound, "the upload is incomplete: the leader lacks piece %s", piece).

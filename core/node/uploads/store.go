@@ -5,6 +5,7 @@
 package uploads
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -38,8 +39,9 @@ type Store struct {
 	dir   string
 	limit int64 // of all pieces together, and of one file
 
-	mu   sync.Mutex // held while pieces are added or removed
-	used int64
+	mu     sync.Mutex // held while pieces are added or removed
+	used   int64
+	usedBy map[string]int64 // by service, after the last collect
 }
 
 // Open opens the store in a directory, which is created with the first piece. A limit of 0 refuses all uploads.
@@ -108,17 +110,13 @@ func (s *Store) Put(service string, piece core.Digest, data []byte) error {
 		return nil
 	}
 	size := max(int64(len(data)), minCharge)
-	if s.used+size > s.limit {
-		if err := s.collect(s.limit - max(size, s.limit/10)); err != nil { // also for the next pieces
-			return diskError(err)
-		}
-	}
-	if s.used+size > s.limit {
-		return core.Errorf(core.CodeTooLarge, "the uploads of the last %.0f minutes exceed the leader's limit of %d bytes",
-			activeFor.Minutes(), s.limit).WithHint("%s", hintLimit)
+
+	// An upload that does not fit cannot be completed, so its pieces must not take the room of others.
+	if err := s.makeRoom(service, size); err != nil {
+		return cmp.Or(s.discard(service), err)
 	}
 	if err := writePiece(path, data); err != nil {
-		return diskError(err)
+		return cmp.Or(s.discard(service), diskError(err))
 	}
 	s.used += size
 	return nil
@@ -168,11 +166,12 @@ func (s *Store) collect(goal int64) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	s.used = total
+	s.used, s.usedBy = total, map[string]int64{}
 	slices.SortFunc(all, func(a, b stored) int { return a.used.Compare(b.used) })
 	for _, piece := range all {
 		if age := time.Since(piece.used); age < activeFor || age < keepFor && s.used <= goal {
-			break
+			s.usedBy[filepath.Base(filepath.Dir(piece.path))] += piece.size
+			continue
 		}
 		if err := os.Remove(piece.path); err != nil {
 			return err

@@ -62,3 +62,29 @@ func TestPiecesExpire(t *testing.T) {
 		}
 	}
 }
+
+func TestHugeUploadAffectsNoOther(t *testing.T) {
+	for name, c := range map[string]struct {
+		huge, next int // pieces
+		code       core.Code
+	}{
+		"refused": {30, 15, core.CodeTooLarge}, "given up at the limit": {19, 2, ""},
+	} {
+		s := &Store{dir: t.TempDir(), limit: 20 * minCharge}
+		upload := func(service string, pieces int) (err error) {
+			for n := 0; n < pieces && err == nil; n++ {
+				err = s.Put(service, core.DigestBytes([]byte{byte(n)}), []byte{byte(n)})
+			}
+			return err
+		}
+
+		before, huge, after := upload("before", 1), upload("huge", c.huge), upload("after", c.next)
+		missing, err := s.Missing("before", []core.Digest{core.DigestBytes([]byte{0})})
+		if err := errors.Join(before, after, err); err != nil || len(missing) > 0 {
+			t.Errorf("%s: the others get %v, and lack %v", name, err, missing)
+		}
+		if core.CodeOf(huge) != c.code {
+			t.Errorf("%s: %v, want code %q", name, huge, c.code)
+		}
+	}
+}

@@ -33,6 +33,9 @@ func (h Services) export(_ context.Context, in *exportInput) (core.Export, error
 		}
 		d.Spec = revision.Spec
 	}
+	if needsChecksum(v, &d, out.Revision) {
+		d.Spec.Artifact.Checksum = cmp.Or(d.Spec.Artifact.Checksum, string(d.Spec.Artifact.Digest))
+	}
 	var configs []core.Config
 	for _, m := range d.Spec.Mounts {
 		config, err := state.Configs.Find(v, core.ConfigID(m.Config, m.Digest))
@@ -45,4 +48,22 @@ func (h Services) export(_ context.Context, in *exportInput) (core.Export, error
 	}
 	out.HCL, out.Warnings = spec.Export(&d, configs, spec.ExportOptions{Schemas: schemas{v}, Redact: in.Redact})
 	return out, nil
+}
+
+// needsChecksum reports whether the source alone does not identify the artifact of a revision: the next upload gets the
+// same source, or a later revision has found other content there.
+func needsChecksum(r state.Reader, d *core.Declared, number int) bool {
+	artifact := d.Spec.Artifact
+	if svc, _ := state.Services.Get(r, d.Name); number == svc.Revision {
+		follows := d.Patch != nil && d.Patch.Follow != "" // this excludes a checksum
+		return artifact.IsUploaded() && !follows
+	}
+
+	for _, later := range state.Revisions.By(r, state.ByService, d.Name) {
+		isChanged := later.Spec.Artifact.Source == artifact.Source && later.Spec.Artifact.Digest != artifact.Digest
+		if later.Number > number && isChanged {
+			return true
+		}
+	}
+	return artifact.IsUploaded()
 }

@@ -103,6 +103,15 @@ func (u *uploader) upload(ctx context.Context, d *core.Declared, source *localSo
 	if err != nil {
 		return ui.Failed("upload %s: %v", shown, err)
 	}
+
+	warning, err := source.privateWarning(ctx)
+	if err != nil {
+		return fmt.Errorf("upload %s: %w", shown, err)
+	}
+	if warning != "" && d.Upload == nil {
+		u.SayErr("warning: uploading %s: %s\n", shown, table.Clean(warning))
+	}
+
 	s := &sender{api: u.api, service: d.Name}
 	done := u.Progress(func() string {
 		read := table.Size(s.total.Load())

@@ -23,11 +23,12 @@ const inspectLimit = 20 * time.Second
 
 // localSource is a file, a folder or an image of this machine.
 type localSource struct {
-	name  string // of the upload
-	path  string // empty for an image
-	image string // its id
-	size  int64  // 0: unknown
-	write func(context.Context, io.Writer) error
+	name     string // of the upload
+	path     string // empty for an image
+	image    string // its id
+	size     int64  // 0: unknown
+	isFolder bool
+	write    func(context.Context, io.Writer) error
 }
 
 // findSource returns the source of a service on this machine. It returns nil for a kind of source that is never
@@ -51,7 +52,7 @@ func findSource(ctx context.Context, spec *core.Spec) (*localSource, error) {
 	case info.IsDir() && spec.Compute.Driver != core.ImageDriver:
 		// All folders have one name, so that another checkout causes no rollout.
 		write := func(ctx context.Context, w io.Writer) error { return writeFolder(ctx, path, w) }
-		return &localSource{name: "folder", path: path, write: write}, nil
+		return &localSource{name: "folder", path: path, isFolder: true, write: write}, nil
 	}
 	return nil, fmt.Errorf("%s is not a regular file", path)
 }
@@ -85,7 +86,24 @@ func writeFolder(ctx context.Context, path string, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	folder := pack.Folder{
+	return errors.Join(folderAt(path).Write(ctx, root, w), root.Close())
+}
+
+// privateWarning names the files of a folder that look private. It is empty if there are none.
+func (s *localSource) privateWarning(ctx context.Context) (string, error) {
+	if !s.isFolder {
+		return "", nil
+	}
+	root, err := os.OpenRoot(s.path)
+	if err != nil {
+		return "", err
+	}
+	warning, err := folderAt(s.path).PrivateWarning(ctx, root)
+	return warning, errors.Join(err, root.Close())
+}
+
+func folderAt(path string) pack.Folder {
+	return pack.Folder{
 		Path: path, MaxBytes: math.MaxInt64, // the leader has the limit
 		Check: func(name string, _ fs.FileInfo) error {
 			if filepath.Base(name) == "instard.lock" {
@@ -95,7 +113,6 @@ func writeFolder(ctx context.Context, path string, w io.Writer) error {
 		},
 		Explain: func(path string, err error) error { return fmt.Errorf("%s: %w", path, err) },
 	}
-	return errors.Join(folder.Write(ctx, root, w), root.Close())
 }
 
 func findImage(ctx context.Context, name string) (*localSource, error) {

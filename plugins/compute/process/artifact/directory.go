@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/instarhq/instar/plugins/compute/process/pack"
+	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/nodefile"
 )
 
@@ -35,5 +36,14 @@ func (d directory) stream(ctx context.Context, w io.Writer, progress Progress) e
 			return top.reader.Check(filepath.Join(top.place, name), info)
 		},
 	}
-	return folder.Write(ctx, root, w)
+	if err := folder.Write(ctx, root, w); err != nil {
+		return err
+	}
+
+	// Write has checked that the caller may see these names.
+	warning, err := folder.PrivateWarning(ctx, root)
+	if warning != "" {
+		sdk.Warn(ctx, "%s", warning)
+	}
+	return err
 }

@@ -103,6 +103,7 @@ func (s *Store) Ingest(ctx context.Context, ref Ref, progress Progress) (digest 
 		if digest := sum.digest(); exists(s.blob(digest)) {
 			return digest, checksum(ref.Source, want, digest)
 		}
+		ctx, _ = sdk.WithWarnings(ctx) // the second read would repeat them
 	}
 	return s.copyIn(ctx, ref.Source, from, want, progress)
 }

@@ -433,3 +433,32 @@ func TestDownload(t *testing.T) {
 		t.Errorf("a cancelled download: %v", err)
 	}
 }
+
+func TestPrivateFileIsNamedOnce(t *testing.T) {
+	s, _ := open(t)
+	source := sample(t)
+	write(t, filepath.Join(source, ".env"), "", 0o644)
+
+	ctx, warnings := sdk.WithWarnings(t.Context())
+	_, err := s.Ingest(ctx, artifact.Ref{Source: source}, nil)
+	if got := warnings(); err != nil || len(got) != 1 || !strings.Contains(got[0], "includes .env") {
+		t.Errorf("%q, %v", got, err)
+	}
+}
+
+func TestPruneKeepsTheLastCopy(t *testing.T) {
+	s, dir := open(t)
+	digest := ingest(t, s, sample(t))
+	tree := unpack(t, s, digest)
+	write(t, filepath.Join(dir, "trees", tree.Name+".json"), "unreadable", 0o600)
+	if err := os.Remove(filepath.Join(dir, "blobs", strings.TrimPrefix(digest, "sha256:"))); err != nil {
+		t.Fatal(err)
+	}
+
+	if _, err := s.Prune([]string{digest}, nil); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(tree.Dir); err != nil {
+		t.Error(err)
+	}
+}
