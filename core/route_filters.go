@@ -35,6 +35,8 @@ type Redirect struct {
 	Path   string `json:"path,omitempty"` // empty: all requests
 	To     string `json:"to"`             // a URL or a path
 	Status int    `json:"status"`
+	// Exact: only Path itself matches, which may end with a slash. Since level 11.
+	Exact bool `json:"exact,omitempty"`
 }
 
 // BasicAuth asks clients for a name and a password.

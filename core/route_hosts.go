@@ -31,8 +31,8 @@ func WildcardOf(host string) string {
 
 // IsRedirect reports whether the route redirects all its requests.
 func (s *RouteSpec) IsRedirect() bool {
-	return s.Filters != nil && (s.Filters.HTTPSPort != 0 ||
-		slices.ContainsFunc(s.Filters.Redirects, func(r Redirect) bool { return r.Path == "" || r.Path == s.Path }))
+	matchesAll := func(r Redirect) bool { return !r.Exact && strings.HasPrefix(s.Path+"/", r.Path+"/") }
+	return s.Filters != nil && (s.Filters.HTTPSPort != 0 || slices.ContainsFunc(s.Filters.Redirects, matchesAll))
 }
 
 // MainRoutes returns one route of each block, for uses that have only one host: smoke checks, previews and copies. It

@@ -2,6 +2,7 @@ package sdk
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 )
@@ -12,6 +13,7 @@ const (
 	CapAllow         Capability = "allow"
 	CapRateLimit     Capability = "rate-limit"
 	CapRedirect      Capability = "redirect"
+	CapExactRedirect Capability = "exact-redirect"
 	CapMaintenance   Capability = "maintenance"
 	CapBasicAuth     Capability = "basic-auth"
 	CapForwardAuth   Capability = "forward-auth"
@@ -62,6 +64,8 @@ type Redirect struct {
 	Path   string `json:"path,omitempty"` // a prefix at segment borders; empty: all requests
 	To     string `json:"to"`             // a URL or a path
 	Status int    `json:"status"`
+	// Exact: only Path itself matches, which is not empty and may end with a slash. Only with CapExactRedirect.
+	Exact bool `json:"exact,omitempty"`
 }
 
 // BasicAuth answers with 401 unless a request has the name and the password of a user.
@@ -116,6 +120,7 @@ func (r Route) Needs() []Capability {
 	add(CapAllow, len(f.Allow) > 0)
 	add(CapRateLimit, f.RateLimit != nil)
 	add(CapRedirect, f.HTTPSPort != 0 || len(f.Redirects) > 0)
+	add(CapExactRedirect, slices.ContainsFunc(f.Redirects, func(r Redirect) bool { return r.Exact }))
 	add(CapMaintenance, f.Maintenance || f.Pages.Maintenance != "")
 	add(CapBasicAuth, f.BasicAuth != nil)
 	add(CapForwardAuth, f.ForwardAuth != nil)

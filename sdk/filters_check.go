@@ -94,6 +94,12 @@ func (f *Filters) checkRedirects() error {
 		if !slices.Contains([]int{301, 302, 303, 307, 308}, r.Status) {
 			return InvalidConfig("redirect", "the status of a redirect is 301, 302, 303, 307 or 308, not %d", r.Status)
 		}
+		if r.Exact && r.Path == "" {
+			return InvalidConfig("redirect", "an exact redirect needs a path (example: /)")
+		}
+		if r.Exact {
+			r.Path = strings.TrimSuffix(r.Path, "/")
+		}
 		err := checkPrefix("redirect", r.Path)
 		if err != nil {
 			return err

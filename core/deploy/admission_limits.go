@@ -123,8 +123,13 @@ func newerAttributes(s *proposed) []attribute {
 		{core.LevelResilience, "snapshot_by in a volume", isNew && hasSnapshotBy(rev)},
 		{core.LevelResilience, "copies in a volume", isNew && hasCopies(rev)},
 		{core.LevelResilience, "from in a volume", isNew && borrowsVolume(rev)},
+		{core.LevelKeeping, "exact in a redirect", isNew && slices.ContainsFunc(rev.Routes, hasExactRedirect)},
 		{core.LevelKeeping, "start_deadline", isNew && rollout.StartDeadline != 0},
 	}
+}
+
+func hasExactRedirect(r core.RouteSpec) bool {
+	return r.Filters != nil && slices.ContainsFunc(r.Filters.Redirects, func(to core.Redirect) bool { return to.Exact })
 }
 
 func hasHostsOrFilters(r core.RouteSpec) bool {

@@ -75,6 +75,7 @@ func (x *exporter) redirects(byHost []*core.RouteSpec) {
 			x.block("redirect", "", func() {
 				x.text("host", when(differ, r.Host), "")
 				x.text("path", redirect.Path, "")
+				x.flag("exact", redirect.Exact)
 				x.text("to", redirect.To, "")
 				x.number("status", redirect.Status, defaultRedirect)
 			})

@@ -22,7 +22,7 @@ import (
 
 var (
 	redirectSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
-		{Name: "host"}, {Name: "path"}, {Name: "to", Required: true}, {Name: "status"},
+		{Name: "host"}, {Name: "path"}, {Name: "exact"}, {Name: "to", Required: true}, {Name: "status"},
 	}}
 	rateLimitSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "requests", Required: true}, {Name: "per"}}}
 	basicAuthSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "secret", Required: true}, {Name: "realm"}}}
@@ -88,7 +88,9 @@ func (s *serviceDecoder) redirects(route *fields, hosts []string) map[string][]c
 	byHost := map[string][]core.Redirect{}
 	for i, block := range route.content.Blocks.OfType("redirect") {
 		f := s.read(block, redirectSchema, below(route.path, "redirect", strconv.Itoa(i))...)
-		redirect := core.Redirect{Path: f.text("path", ""), To: f.text("to", ""), Status: int(f.integer("status", 0))}
+		redirect := core.Redirect{
+			Path: f.text("path", ""), Exact: f.flag("exact"), To: f.text("to", ""), Status: int(f.integer("status", 0)),
+		}
 		only := normalHost(f.text("host", ""))
 		if only != "" && !slices.Contains(hosts, only) {
 			f.addError("Unknown host", fmt.Sprintf("The route does not have the host %q. Add it to hosts.", only),
@@ -116,7 +118,10 @@ func normalFilters(declared *core.Filters) *core.Filters {
 	f.Redirects = sorted(f.Redirects, nil)
 	for i := range f.Redirects {
 		r := &f.Redirects[i]
-		r.Path, r.Status = strings.TrimRight(r.Path, "/"), cmp.Or(r.Status, defaultRedirect)
+		r.Status = cmp.Or(r.Status, defaultRedirect)
+		if !r.Exact {
+			r.Path = strings.TrimRight(r.Path, "/")
+		}
 	}
 	if f.RateLimit != nil {
 		f.RateLimit = &core.RateLimit{Requests: f.RateLimit.Requests, Per: defaulted(f.RateLimit.Per, time.Second)}
@@ -175,19 +180,19 @@ func (s *serviceChecker) routeFilters(r *core.RouteSpec, at func(steps ...string
 		s.fault("Invalid "+invalid.Attribute, sentence(invalid.Message), at(invalid.Attribute)...)
 		return
 	}
-	s.routePrefix(r, f.StripPrefix, at("strip_prefix"))
+	s.routePrefix(r, f.StripPrefix, false, at("strip_prefix"))
 	for i, redirect := range f.Redirects {
-		s.routePrefix(r, redirect.Path, at("redirect"))
+		s.routePrefix(r, redirect.Path, redirect.Exact, at("redirect"))
 		if isEndless(r, i) {
 			s.fault("Endless redirect", fmt.Sprintf("The redirect to %s also matches the requests for that address. "+
-				"Limit it with host or path.", redirect.To), at("redirect")...)
+				"Limit it with host or path, or with exact = true to the path itself.", redirect.To), at("redirect")...)
 		}
 	}
 }
 
-// routePrefix checks that a route gets requests below a prefix.
-func (s *serviceChecker) routePrefix(r *core.RouteSpec, prefix string, at []string) {
-	if !isBelow(prefix, r.Path) && !isBelow(r.Path, prefix) {
+// routePrefix checks that a route gets requests below a prefix, or for exactly this path.
+func (s *serviceChecker) routePrefix(r *core.RouteSpec, prefix string, exact bool, at []string) {
+	if !isBelow(prefix, r.Path) && (exact || !isBelow(r.Path, prefix)) {
 		s.fault("Wrong path for the route",
 			fmt.Sprintf("The route matches only requests below %s, not %q.", r.Path, prefix), at...)
 	}
@@ -201,8 +206,10 @@ func isEndless(r *core.RouteSpec, index int) bool {
 	port, _ := listenPort(r.Listen)
 	usual := map[string]string{"http": "80", "https": "443"}
 	isHere := to.Host == "" || normalHost(to.Hostname()) == r.Host && cmp.Or(to.Port(), usual[to.Scheme]) == port
-	return isHere && isBelow(to.Path, r.Path) &&
-		index == slices.IndexFunc(r.Filters.Redirects, func(other core.Redirect) bool { return isBelow(to.Path, other.Path) })
+	matches := func(other core.Redirect) bool {
+		return cmp.Or(to.Path, "/") == other.Path || !other.Exact && isBelow(to.Path, other.Path)
+	}
+	return isHere && isBelow(to.Path, r.Path) && index == slices.IndexFunc(r.Filters.Redirects, matches)
 }
 
 // guardAgainstSmoke returns the setting of a route that would refuse a smoke check, or "". The check comes from the
@@ -239,7 +246,8 @@ func (f *flattener) filters(at string, with *core.Filters) {
 		f.add(at+".redirect", fmt.Sprintf("to https at port %d", with.HTTPSPort))
 	}
 	for i, r := range with.Redirects {
-		f.add(fmt.Sprintf("%s.redirect[%d]", at, i), fmt.Sprintf("%s to %s (%d)", cmp.Or(r.Path, "/"), r.To, r.Status))
+		from := when(r.Exact, "exactly ") + cmp.Or(r.Path, "/")
+		f.add(fmt.Sprintf("%s.redirect[%d]", at, i), fmt.Sprintf("%s to %s (%d)", from, r.To, r.Status))
 	}
 	if with.BasicAuth != nil {
 		f.add(at+".basic_auth.secret", with.BasicAuth.Secret)

@@ -115,7 +115,8 @@ func (l *lab) spoil(desc sdk.Description) sdk.Description {
 		desc.Capabilities = slices.DeleteFunc(desc.Capabilities, func(c sdk.Capability) bool { return c == sdk.CapHold })
 	case "ignores filters":
 		desc.Capabilities = append(desc.Capabilities,
-			sdk.CapWildcardHosts, sdk.CapAllow, sdk.CapRateLimit, sdk.CapRedirect, sdk.CapMaintenance, sdk.CapBasicAuth,
+			sdk.CapWildcardHosts, sdk.CapAllow, sdk.CapRateLimit, sdk.CapRedirect, sdk.CapExactRedirect,
+			sdk.CapMaintenance, sdk.CapBasicAuth,
 			sdk.CapForwardAuth, sdk.CapStripPrefix, sdk.CapHeaders, sdk.CapCompress, sdk.CapPages, sdk.CapProxyProtocol,
 		)
 	case "describes itself anew each time":

@@ -12,6 +12,7 @@ var trafficFilters = []trafficCheck{
 	{"match/wildcard", "a wildcard matches one label, and ranks between an exact host and any host", checkWildcard},
 	{"filter/https", "the redirect to HTTPS keeps host, path and query, and needs no endpoint", checkHTTPS},
 	{"filter/redirect", "the first redirect that matches answers, with the rest of the path", checkRedirect},
+	{"filter/exact-redirect", "an exact redirect matches no path below its own", checkExactRedirect},
 	{"filter/maintenance", "in maintenance, all requests but previews get the page", checkMaintenance},
 	{"filter/strip-prefix", "the prefix is removed in any spelling, and the rest stays as it is", checkStripPrefix},
 	{"filter/headers", "declared headers replace others, and their values stay text", checkHeaders},
@@ -65,6 +66,18 @@ func checkRedirect(c *trafficRun) {
 	r.Filters = &sdk.Filters{Redirects: []sdk.Redirect{{To: "https://b.example", Status: 308}}}
 	c.apply(r)
 	c.ask(insider, r, "a.example/x?y").want(308, "Location", "https://b.example/x?y")
+}
+
+func checkExactRedirect(c *trafficRun) {
+	r := c.filtered(sdk.Filters{Redirects: []sdk.Redirect{
+		{Path: "/", To: "/home", Status: 302, Exact: true},
+		{Path: "/app", To: "/app/", Status: 302, Exact: true},
+		{Path: "/docs/", To: "/docs", Status: 302, Exact: true},
+	}})
+	for from, to := range map[string]string{"/": "/home", "/%61pp?x=1": "/app/?x=1", "/docs/": "/docs"} {
+		c.ask(insider, r, "a.example"+from).want(302, "Location", to)
+		c.ask(insider, r, "a.example"+to).want(200)
+	}
 }
 
 func checkMaintenance(c *trafficRun) {

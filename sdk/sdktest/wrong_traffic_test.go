@@ -86,6 +86,7 @@ var wrongTraffic = []wrong{
 	{"ignores filters", "guard/rate-limit"},
 	{"ignores filters", "filter/https"},
 	{"ignores filters", "filter/redirect"},
+	{"ignores filters", "filter/exact-redirect"},
 	{"ignores filters", "filter/maintenance"},
 	{"ignores filters", "guard/basic-auth"},
 	{"ignores filters", "guard/forward-auth"},

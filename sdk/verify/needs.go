@@ -89,6 +89,7 @@ var needs = []need{
 	},
 	{sdk.KindTraffic, "-data-plane", "requests through the routes", sdk.CapRateLimit, "guard/rate-limit"},
 	{sdk.KindTraffic, "-data-plane", "requests through the routes", sdk.CapRedirect, "filter/https filter/redirect"},
+	{sdk.KindTraffic, "-data-plane", "requests through the routes", sdk.CapExactRedirect, "filter/exact-redirect"},
 	{sdk.KindTraffic, "-data-plane", "requests through the routes", sdk.CapMaintenance, "filter/maintenance"},
 	{sdk.KindTraffic, "-data-plane", "requests through the routes", sdk.CapBasicAuth, "guard/basic-auth"},
 	{sdk.KindTraffic, "-data-plane", "requests through the routes", sdk.CapForwardAuth, "guard/forward-auth"},

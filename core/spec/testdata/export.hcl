@@ -28,7 +28,8 @@ service "db" {
   }
 
   rollout {
-    hold = "2m"
+    hold           = "2m"
+    start_deadline = "5m"
   }
 }
 service "once" {
@@ -162,6 +163,13 @@ service "web" {
     port     = "http"
     drain    = "5s"
     compress = true
+
+    redirect {
+      host  = "a.example.com"
+      path  = "/shop/app"
+      exact = true
+      to    = "/shop/app/"
+    }
 
     redirect {
       host   = "a.example.com"

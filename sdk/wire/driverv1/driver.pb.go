@@ -343,10 +343,13 @@ type DescribeResponse struct {
 	// (CheckWorkload), "versions" (ListVersions), "logs" (Logs), "usage" (Usage), "artifacts"
 	// (ExportArtifact, ImportArtifact), "evidence" (FindEvidence), "command" (CreateRequest.command), "terminal" (Attach),
 	// "secrets" (CreateRequest.secrets, Mount.secret), "volumes" (CreateRequest.volumes), "engine-volumes" (Volume.source),
-	// "health-command" (RunHealthCommand), "expand-mounts" (Mount.expand), "hosts" (CreateRequest.hosts).
+	// "health-command" (RunHealthCommand), "expand-mounts" (Mount.expand),
+	// "freeze" (Instance.cgroup), "origins" (Evidence.digest of a signature may be that of the file or
+	// manifest from which the artifact was unpacked), "hosts" (CreateRequest.hosts).
 	// Traffic: "http" and "tcp" (listeners), "tls" (listeners with TLS), "hold" (Hold, Release), "latencies"
 	// (CountLatencies), "sticky" (Route.sticky), "wildcard-hosts" (Route.host); for Route.filters "allow", "rate-limit",
-	// "redirect", "maintenance", "basic-auth", "forward-auth", "strip-prefix", "headers", "compress", "pages" and
+	// "redirect", "exact-redirect", "maintenance", "basic-auth", "forward-auth",
+	// "strip-prefix", "headers", "compress", "pages" and
 	// "proxy-protocol". Metrics: "write" (Write). The daemon does not use features that are not
 	// listed, and ignores unknown names.
 	Capabilities []string `protobuf:"bytes,6,rep,name=capabilities,proto3" json:"capabilities,omitempty"`

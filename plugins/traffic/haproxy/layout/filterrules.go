@@ -48,6 +48,10 @@ func (w *writer) writeRedirects(r *Route) {
 		matches := isBelow(to.Path)
 		w.rule("return status %d hdr Location '%s%s' if %s { path,url_dec -m len %d }",
 			to.Status, literal(to.To), query, matches, len(to.Path))
+		if to.Exact {
+			continue
+		}
+
 		// Browsers read //host and /\host as another host.
 		w.rule(`set-var(txn.instar_rest) '%s,regsub("^[/\\\\]+","")' if %s`, pathAfter(to.Path), matches)
 		w.rule("return status %d hdr Location '%s/%%[var(txn.instar_rest)]%s' if %s",

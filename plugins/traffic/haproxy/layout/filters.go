@@ -31,7 +31,7 @@ var filterWriters = []struct {
 
 // Capabilities returns those for the hosts and filters that a configuration can have.
 func Capabilities() []sdk.Capability {
-	all := []sdk.Capability{sdk.CapWildcardHosts}
+	all := []sdk.Capability{sdk.CapWildcardHosts, sdk.CapExactRedirect}
 	for _, f := range filterWriters {
 		all = append(all, f.capability)
 	}

@@ -36,7 +36,7 @@ func Capabilities() (all []sdk.Capability) {
 	for _, s := range settings {
 		all = append(all, s.capability)
 	}
-	return all
+	return append(all, sdk.CapExactRedirect)
 }
 
 // Filter applies the filters of one route. It is safe for concurrent use.

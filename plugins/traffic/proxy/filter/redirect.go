@@ -19,6 +19,7 @@ func redirect(f *sdk.Filters) step {
 		for _, r := range f.Redirects {
 			rest, found := routing.CutPrefix(path, r.Path)
 			switch {
+			case r.Exact && rest != "":
 			case found && rest == "":
 				return moved(r.Status, r.To+query)
 			case found: // browsers read //host and /\host as another host
