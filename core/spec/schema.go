@@ -80,11 +80,33 @@ func toType(v cty.Value, t cty.Type) (cty.Value, error) {
 	if err := extraAttributes(v, t, nil); err != nil {
 		return cty.NilVal, err
 	}
-	out, err := convert.Convert(v, t)
+	out, err := convertValue(v, t)
 	if err != nil {
 		return cty.NilVal, conversionError(err)
 	}
 	return out, nil
+}
+
+// convertValue is convert.Convert in linear time. To make a list, that compares the types of all pairs of
+// elements, which takes minutes for a list that is far beyond its limit.
+func convertValue(v cty.Value, t cty.Type) (cty.Value, error) {
+	isLiteralList := v.IsKnown() && !v.IsNull() && !v.IsMarked() && v.Type().IsTupleType()
+	if !isLiteralList || !t.IsListType() || t.HasDynamicTypes() || v.LengthInt() <= maxElements {
+		return convert.Convert(v, t)
+	}
+
+	elements := v.AsValueSlice()
+	for i, element := range elements {
+		converted, err := convertValue(element, t.ElementType())
+		if err != nil {
+			return cty.NilVal, cty.IndexIntPath(i).NewError(err)
+		}
+		elements[i] = converted
+	}
+	if !cty.CanListVal(elements) {
+		return convert.Convert(v, t)
+	}
+	return cty.ListVal(elements), nil
 }
 
 func conversionError(err error) error {

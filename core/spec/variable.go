@@ -99,7 +99,7 @@ func constantValue(attr *hcl.Attribute, t cty.Type, m *meter) (cty.Value, hcl.Di
 	if !v.IsWhollyKnown() {
 		return cty.NilVal, diags // the expression has a syntax error
 	}
-	out, err := convert.Convert(v, t)
+	out, err := convertValue(v, t)
 	if err != nil {
 		return cty.NilVal, append(diags, wrongType(attr.Name, t, conversionError(err), attr.Expr))
 	}
@@ -114,7 +114,7 @@ func (v *variable) convert(given cty.Value, m *meter) (cty.Value, error) {
 		}
 		given = v.defaults.Apply(given)
 	}
-	out, err := convert.Convert(given, v.typ)
+	out, err := convertValue(given, v.typ)
 	if err != nil {
 		return cty.NilVal, conversionError(err)
 	}

@@ -59,15 +59,31 @@ func Evaluate(u *ui.UI, c *cli.Context, schemas spec.Schemas) (core.Set, error) 
 	if err != nil {
 		return core.Set{}, err
 	}
-	sources, diags := spec.Load(paths)
-	var set core.Set
-	if !diags.HasErrors() {
-		var more hcl.Diagnostics
-		set, more = sources.Evaluate(spec.Options{
-			Variables: variables, VarFiles: c.StringSlice("var-file"), Environ: os.Environ(), Schemas: schemas,
-		})
-		diags = append(diags, more...)
+
+	// Parsing and evaluating cannot be cancelled, but a signal must end the client.
+	options := spec.Options{
+		Variables: variables, VarFiles: c.StringSlice("var-file"), Environ: os.Environ(), Schemas: schemas,
 	}
+	var (
+		sources     *spec.Sources
+		set         core.Set
+		diags, more hcl.Diagnostics
+	)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		sources, diags = spec.Load(paths)
+		if !diags.HasErrors() {
+			set, more = sources.Evaluate(options)
+		}
+	}()
+	select {
+	case <-done:
+	case <-c.Done():
+		return core.Set{}, c.Err()
+	}
+
+	diags = append(diags, more...)
 	if len(diags) > 0 {
 		if err := u.Diagnose(c, sources, diags); err != nil {
 			return set, err
