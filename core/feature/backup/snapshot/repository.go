@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -76,23 +77,23 @@ func (k *Repository) List(ctx context.Context, address, cluster string) ([]core.
 	return listFiles(ctx, place, cluster)
 }
 
-// Prune deletes the snapshots that exceed the retention, and returns them. If the newest one lacks the data of a
-// volume, the newest one with all data stays.
+// Prune deletes the snapshots that exceed the retention, and returns them. A file stays if it may have data that all
+// newer ones lack.
 func (k *Repository) Prune(
 	ctx context.Context, address, cluster string, keep int, keepFor time.Duration,
 ) ([]core.SnapshotFile, error) {
-	return k.prune(ctx, address, cluster, keep, keepFor, true)
+	return k.prune(ctx, address, cluster, keep, keepFor, false)
 }
 
 // PruneAfterComplete is Prune for a caller that has just saved a snapshot with all the data that the operator needs.
 func (k *Repository) PruneAfterComplete(
 	ctx context.Context, address, cluster string, keep int, keepFor time.Duration,
 ) ([]core.SnapshotFile, error) {
-	return k.prune(ctx, address, cluster, keep, keepFor, false)
+	return k.prune(ctx, address, cluster, keep, keepFor, true)
 }
 
 func (k *Repository) prune(
-	ctx context.Context, address, cluster string, keep int, keepFor time.Duration, spare bool,
+	ctx context.Context, address, cluster string, keep int, keepFor time.Duration, isAfterComplete bool,
 ) ([]core.SnapshotFile, error) {
 	if cluster == "" || (keep <= 0 && keepFor <= 0) {
 		return nil, core.Errorf(core.CodeInvalid, "the retention is empty").
@@ -107,13 +108,23 @@ func (k *Repository) prune(
 	if err != nil {
 		return nil, err
 	}
+
 	expired := Expired(files, keep, keepFor, k.Maker.Now())
-	if spare {
-		expired, err = spareLastComplete(ctx, place, files, expired)
+	if len(expired) == 0 {
+		return nil, nil
+	}
+
+	var spared []string
+	if isAfterComplete {
+		spared, err = findLastDataAfterComplete(ctx, place, files, expired)
+	} else {
+		spared, err = findLastData(ctx, place, files, true)
 	}
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("nothing is deleted: %w", err)
 	}
+	expired = slices.DeleteFunc(expired, func(f core.SnapshotFile) bool { return slices.Contains(spared, f.Name) })
+
 	for i, f := range expired {
 		if err := place.Delete(ctx, f.Name); err != nil {
 			return expired[:i], err

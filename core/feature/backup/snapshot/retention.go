@@ -1,14 +1,10 @@
 package snapshot
 
 import (
-	"context"
 	"slices"
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/audit"
-	"github.com/instarhq/instar/core/platform/bucket"
-	"github.com/instarhq/instar/core/platform/snapshotfile"
 )
 
 // Expired returns the files that exceed a retention: all but the newest keep files of each generation, and all that are
@@ -62,49 +58,4 @@ func retention(schedules []core.Schedule) (keep int, keepFor time.Duration) {
 		keepFor = 0
 	}
 	return keep, keepFor
-}
-
-// findLastComplete returns the newest snapshot with the data of all volumes, if a newer one lacks some; otherwise an
-// empty string. files are sorted, the newest first.
-func findLastComplete(ctx context.Context, place *bucket.Bucket, files []core.SnapshotFile) (string, error) {
-	for i, f := range files {
-		switch has, err := readContent(ctx, place, f.Name); {
-		case err != nil:
-			return "", err
-		case has == incomplete:
-		case i == 0:
-			return "", nil
-		case has == allData:
-			return f.Name, nil
-		}
-	}
-	return "", nil
-}
-
-func readContent(ctx context.Context, place *bucket.Bucket, name string) (content, error) {
-	if has := contentInName(name); has != "" {
-		return has, nil
-	}
-	file, err := place.Get(ctx, name)
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = file.Close() }() // only read
-	var manifest core.Manifest          // of a damaged file: it has no data, and lacks none
-	if r, err := snapshotfile.Open(file, audit.Trust{}); err == nil {
-		manifest = r.Manifest
-		r.Close()
-	}
-	return contentOf(&manifest), nil
-}
-
-// spareLastComplete removes the result of findLastComplete from the expired files.
-func spareLastComplete(
-	ctx context.Context, place *bucket.Bucket, files, expired []core.SnapshotFile,
-) ([]core.SnapshotFile, error) {
-	if len(expired) == 0 {
-		return expired, nil
-	}
-	name, err := findLastComplete(ctx, place, files)
-	return slices.DeleteFunc(expired, func(f core.SnapshotFile) bool { return f.Name == name }), err
 }
