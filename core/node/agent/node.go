@@ -2,6 +2,7 @@ package agent
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"maps"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/node/agent/report"
 	"github.com/instarhq/instar/core/platform/cause"
+	"github.com/instarhq/instar/core/platform/restic"
 	"github.com/instarhq/instar/core/platform/transfer"
 	"github.com/instarhq/instar/core/state"
 )
@@ -24,6 +26,8 @@ func (a *Agent) publishNode(targets []core.Target) {
 		API: a.cfg.API, Level: a.cfg.Level, Scans: a.cfg.Scans(), VolumeProblems: a.volumeProblems(),
 	}
 	node.Transfers = a.cfg.Volumes.Copier != nil && transfer.Check() == nil
+	program := restic.Installed(context.Background())
+	node.Restic, node.ResticStores = program.Version, program.Stores
 	if a.cfg.Volumes.Dir != "" {
 		node.VolumeDir, _ = filepath.Abs(a.cfg.Volumes.Dir) // empty means unknown
 	}

@@ -3,6 +3,7 @@ package backups
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"slices"
@@ -23,21 +24,26 @@ func (w *Worker) fetch(ctx context.Context, r *restic.Repository, t *core.Backup
 		return nil
 	}
 	// Other files keep their zeros, because a database reserves space with them.
-	hasHoles := t.OnDisk < t.Bytes-t.Bytes/100
-	leavesHoles, needs := hasHoles && r.CanRestoreSparse(ctx), t.Bytes
+	isSparse := hasHoles(&t.BackupPart)
+	leavesHoles, needs := isSparse && r.CanRestoreSparse(ctx), t.Bytes
 	if leavesHoles {
 		needs = t.OnDisk
 	}
-	return w.Volumes.Fetch(t.Name(), needs, func(dir string) error {
+
+	err := w.Volumes.Fetch(t.Name(), needs, func(dir string) error {
 		defer w.reportProgress(ctx, t, func() (int64, int64) {
 			written, _ := volumedir.Size(dir) // restic 0.14 reports none
 			return written, needs
 		})()
-		if err := r.Restore(ctx, t.Snapshot, dir, leavesHoles); err != nil || !hasHoles || leavesHoles {
+		if err := r.Restore(ctx, t.Snapshot, dir, leavesHoles); err != nil || !isSparse || leavesHoles {
 			return err
 		}
 		return volumedir.DigHoles(ctx, dir)
 	})
+	if fillsHoles := isSparse && !leavesHoles; fillsHoles && core.CodeOf(err) == core.CodeUnavailable {
+		return fmt.Errorf("%w; %s", err, sparseRemedy)
+	}
+	return err
 }
 
 func (w *Worker) hasData(service, name string) bool {

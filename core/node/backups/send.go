@@ -46,8 +46,13 @@ func (w *Worker) send(ctx context.Context, r *restic.Repository, t *core.BackupT
 	}
 	defer w.reportProgress(ctx, t, func() (int64, int64) { return done.Load(), total.Load() })()
 	saved, err := r.Backup(ctx, source)
+	if err != nil {
+		return err
+	}
+
 	part.Snapshot, part.Files, part.Bytes, part.Added = saved.ID, saved.Files, saved.Bytes, saved.Added
-	return err
+	part.Warnings = w.findWarnings(ctx, r, &source, part)
+	return nil
 }
 
 // writeConfig writes the configuration that the node runs with. The files in /etc may be half edited.

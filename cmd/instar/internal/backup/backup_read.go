@@ -138,6 +138,11 @@ func (u commands) printBackup(b *core.Backup) {
 	for _, gap := range b.Missing {
 		u.Say("%s lacks %s\n", u.Style.Bad("!"), table.Clean(gap.What+": "+gap.Reason))
 	}
+	for _, part := range b.Parts {
+		for _, warning := range part.Warnings {
+			u.Say("%s %s\n", u.Style.Warn("!"), table.Clean(part.Text()+": "+warning))
+		}
+	}
 	for _, gap := range b.Omitted {
 		u.Say("  without %s\n", table.Clean(gap.What+": "+gap.Reason))
 	}

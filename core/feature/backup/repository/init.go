@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/node/backups"
 	"github.com/instarhq/instar/core/platform/backupindex"
 	"github.com/instarhq/instar/core/platform/restic"
 	"github.com/instarhq/instar/core/state"
@@ -29,6 +30,13 @@ func (s *Service) Init(ctx context.Context, meta core.Meta, want core.BackupInit
 			return stored, err
 		}
 	}
+
+	if unfit, _ := core.AsError(restic.Installed(ctx).Check(r.Address)); unfit != nil {
+		own := "node " + s.Node.Node + " cannot make backups: " + unfit.Error()
+		all := append([]string{own}, s.describeUnfitPeers(r.Address)...)
+		return stored, core.Errorf(unfit.Code, "%s", strings.Join(all, "; ")).WithHint("%s", unfit.Hint)
+	}
+
 	id, err := openOrCreate(ctx, r)
 	if err != nil {
 		return stored, err
@@ -63,7 +71,20 @@ func (s *Service) Init(ctx context.Context, meta core.Meta, want core.BackupInit
 		state.BackupRepositories.Put(tx, core.BackupRepositoryObject, stored)
 		return nil
 	})
+	stored.Warnings = s.describeUnfitPeers(r.Address)
 	return stored, err
+}
+
+// describeUnfitPeers names each other node whose restic cannot use an address, with cause and remedy.
+func (s *Service) describeUnfitPeers(address string) (warnings []string) {
+	r := s.State.View()
+	for name, node := range state.Nodes.All(r) {
+		err := restic.Program{Version: node.Restic, Stores: node.ResticStores}.Check(address)
+		if isPeer := name != s.Node.Node && !state.IsRemoved(r, name); isPeer && err != nil {
+			warnings = append(warnings, "node "+name+" cannot make backups: "+backups.Describe(err))
+		}
+	}
+	return warnings
 }
 
 func checkSettings(settings *core.BackupSettings) error {
