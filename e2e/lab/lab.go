@@ -62,15 +62,9 @@ func (l *Lab) build(ctx context.Context) error {
 		{"-n", l.prefix + "sw", "link", "set", "br0", "up"},
 	}
 	for _, i := range l.all() {
-		name, port := l.namespace(i), "p"+strconv.Itoa(i)
-		steps = append(steps,
-			[]string{"netns", "add", name},
-			[]string{"-n", l.prefix + "sw", "link", "add", port, "type", "veth", "peer", "name", "eth0", "netns", name},
-			[]string{"-n", l.prefix + "sw", "link", "set", port, "master", "br0", "up"},
-			[]string{"-n", name, "addr", "add", l.Address(i) + "/24", "dev", "eth0"},
-			[]string{"-n", name, "link", "set", "lo", "up"},
-			[]string{"-n", name, "link", "set", "eth0", "up"},
-		)
+		name := l.namespace(i)
+		steps = append(steps, []string{"netns", "add", name}, []string{"-n", name, "link", "set", "lo", "up"})
+		steps = append(steps, l.interfaceSteps(i)...)
 	}
 	for _, args := range steps {
 		if err := ip(ctx, args...); err != nil {
@@ -80,6 +74,27 @@ func (l *Lab) build(ctx context.Context) error {
 	for i := 1; i <= l.hosts; i++ {
 		rules := "add table inet " + table + "; add chain inet " + table + " in { type filter hook input priority 0; }"
 		if err := l.nft(ctx, i, rules); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// interfaceSteps returns the arguments of the calls of ip that connect a host.
+func (l *Lab) interfaceSteps(i int) [][]string {
+	name, port := l.namespace(i), "p"+strconv.Itoa(i)
+	return [][]string{
+		{"-n", l.prefix + "sw", "link", "add", port, "type", "veth", "peer", "name", "eth0", "netns", name},
+		{"-n", l.prefix + "sw", "link", "set", port, "master", "br0", "up"},
+		{"-n", name, "addr", "add", l.Address(i) + "/24", "dev", "eth0"},
+		{"-n", name, "link", "set", "eth0", "up"},
+	}
+}
+
+// RenewInterface deletes the interface of a host and creates it again, like the restart of a VLAN.
+func (l *Lab) RenewInterface(ctx context.Context, i int) error {
+	for _, args := range append([][]string{{"-n", l.namespace(i), "link", "delete", "eth0"}}, l.interfaceSteps(i)...) {
+		if err := ip(ctx, args...); err != nil {
 			return err
 		}
 	}

@@ -29,6 +29,7 @@ const (
 	parentFile  = "keepalived.pid"
 	childFile   = "vrrp.pid"
 	penaltyFile = "penalty"
+	linksFile   = "links.json"     // the interfaces that keepalived has used
 	ownedFile   = "addresses.json" // the IPs that keepalived may have put on an interface
 )
 
@@ -77,6 +78,8 @@ func (p process) reconcile(ctx context.Context, addresses []vrrp.Address) error 
 	for _, a := range addresses {
 		ips = append(ips, a.IP)
 	}
+	current, unconnected := readLinks(addresses, interfaces)
+	unfollowed := p.followLinks(ctx, current)
 	err = p.load(ctx, config)
 	if err == nil {
 		err = p.own(ctx, ips)
@@ -85,7 +88,7 @@ func (p process) reconcile(ctx context.Context, addresses []vrrp.Address) error 
 	if !p.isWorking() && len(p.owned()) > 0 {
 		err = errors.Join(err, p.restart(ctx))
 	}
-	return errors.Join(unplaced, err)
+	return errors.Join(unplaced, unconnected, unfollowed, err)
 }
 
 // load checks a configuration that has changed, and gives it to the running process. That moves no address.
