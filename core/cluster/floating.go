@@ -40,11 +40,18 @@ func addressViews(r state.Reader, members []core.MemberView) (views []core.Addre
 				v.Holders = append(v.Holders, m.Member.Name)
 			case m.Replica == nil && slices.Contains(v.Nodes, m.Member.Name):
 				v.Unreachable = append(v.Unreachable, m.Member.Name)
+			case slices.Contains(v.Nodes, m.Member.Name) && !hasKeepalived(r, m.Member.Name):
+				v.Unable = append(v.Unable, m.Member.Name)
 			}
 		}
 		views = append(views, v)
 	}
 	return views
+}
+
+func hasKeepalived(r state.Reader, name string) bool {
+	node, _ := state.Nodes.Get(r, name)
+	return slices.ContainsFunc(node.Targets, func(t core.Target) bool { return t.Driver == "keepalived" && t.Healthy })
 }
 
 // CheckAddress asks a member whether it could hold an IP.

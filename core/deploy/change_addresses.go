@@ -153,6 +153,9 @@ func putAddresses(_ context.Context, a *attempt) error {
 			Address: d.Name, IP: d.IP, Action: core.ActionNone, Nodes: state.AddressNodes(a.tx, d.IP),
 			Warnings: slices.Concat(a.addressWarnings[d.Name], warnOfLocalRoutes(a.tx, &a.Set)),
 		}
+		if is.Paused != "" {
+			p.Warnings = append(p.Warnings, "it stays paused since a restore, until: instar address resume "+d.Name)
+		}
 		switch {
 		case !exists:
 			p.Action = core.ActionCreate
@@ -174,6 +177,9 @@ func putAddresses(_ context.Context, a *attempt) error {
 // nextAddress returns an address as it will be stored. Without a declared router id, it keeps its current one.
 func nextAddress(r state.Reader, d core.DeclaredAddress, was core.Address) (core.Address, error) {
 	is := core.Address{Format: core.Format, Name: d.Name, IP: d.IP, RouterID: d.RouterID}
+	if was.IP == d.IP {
+		is.Paused = was.Paused
+	}
 	taken := map[int]bool{}
 	for name, other := range state.Addresses.All(r) {
 		switch {
@@ -250,10 +256,56 @@ func refuseRoutesAtAddresses(r state.Reader, set *core.Set, plan *core.Plan) err
 func (e *Engine) RemoveAddress(ctx context.Context, meta core.Meta, name string) (core.Applied, error) {
 	return e.Execute(ctx, meta, func(tx *state.Tx) (core.Applied, error) {
 		if state.Addresses.Seq(tx, name) == 0 {
-			return core.Applied{}, core.Errorf(core.CodeNotFound, "no address named %q", name).
-				WithObject(core.KindAddress, name).WithHint("`instar address list` lists the addresses")
+			return core.Applied{}, errNoAddress(name)
 		}
 		state.Addresses.Delete(tx, name)
 		return core.Applied{}, nil
 	})
+}
+
+func errNoAddress(name string) error {
+	return core.Errorf(core.CodeNotFound, "no address named %q", name).
+		WithObject(core.KindAddress, name).WithHint("`instar address list` lists the addresses")
+}
+
+// ResumeAddress lets the nodes take an address that a restore has paused, if no machine answers at its IP.
+func (e *Engine) ResumeAddress(ctx context.Context, meta core.Meta, name string) (core.Applied, error) {
+	view := e.state.View()
+	checked, exists := state.Addresses.Get(view, name)
+	if !exists {
+		return core.Applied{}, errNoAddress(name)
+	}
+	if checked.Paused != "" {
+		if err := e.checkFree(ctx, view, &checked); err != nil {
+			return core.Applied{}, err
+		}
+	}
+
+	return e.Execute(ctx, meta, func(tx *state.Tx) (core.Applied, error) {
+		if address, _ := state.Addresses.Get(tx, name); address == checked && address.Paused != "" {
+			address.Paused = ""
+			state.Addresses.Put(tx, name, address)
+		}
+		return core.Applied{}, nil
+	})
+}
+
+// checkFree returns an error unless a node finds that no machine has an address. A restored cluster has only one node.
+func (e *Engine) checkFree(ctx context.Context, r state.Reader, a *core.Address) error {
+	why := "no member with a traffic target is in its subnet"
+	for _, node := range state.AddressNodes(r, a.IP) {
+		switch check, err := e.checkAddress(ctx, node, netip.MustParseAddr(a.IP)); {
+		case err != nil:
+			why = node + " cannot be reached"
+		case check.Unable != "":
+			why = node + " cannot hold it: " + check.Unable
+		case check.UsedBy != "":
+			return core.Errorf(core.CodeConflict, "%s is in use by %s", a.IP, check.UsedBy).
+				WithObject(core.KindAddress, a.Name).
+				WithHint("the original cluster may still run; turn that machine off first, or declare another IP")
+		default:
+			return nil
+		}
+	}
+	return core.Errorf(core.CodeConflict, "address %q stays paused: %s", a.Name, why).WithObject(core.KindAddress, a.Name)
 }

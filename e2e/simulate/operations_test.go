@@ -10,7 +10,7 @@ import (
 // unused has the operations of the API that the operator does not use yet, by the reason.
 var unused = map[string]string{
 	"the nodes see all files of the client":                   "find-missing-pieces upload-piece",
-	"customers would have to come through a floating address": "remove-address",
+	"customers would have to come through a floating address": "remove-address resume-address",
 	"it needs the scanner, which takes minutes to build": "remove-advisories import-advisories import-bill " +
 		"add-document put-deadlines start-patch cancel-patch run-patch triage reopen-vulnerability",
 	"it needs a receiver of the audit log": "delete-stream put-stream",

@@ -19,3 +19,8 @@ func (c *Client) RemoveAddress(ctx context.Context, w Write, name string) (core.
 	err := c.do(ctx, call{method: http.MethodDelete, path: "/v1/addresses/" + url.PathEscape(name), write: &w}, &out)
 	return out, err
 }
+
+// ResumeAddress lets a restored cluster take a floating address, if no machine answers at its IP.
+func (c *Client) ResumeAddress(ctx context.Context, w Write, name string) (core.Applied, error) {
+	return post[core.Applied](ctx, c, http.MethodPost, "/v1/addresses/"+url.PathEscape(name)+"/resume", w, nil)
+}

@@ -34,7 +34,7 @@ func assess(r state.Reader, node string, now time.Time) situation {
 	for _, address := range state.Addresses.All(r) {
 		all := state.AddressPeers(r, address.IP)
 		own := slices.IndexFunc(all, func(p state.AddressPeer) bool { return p.Node == node })
-		if own < 0 {
+		if own < 0 || address.Paused != "" {
 			continue
 		}
 		var ips []netip.Addr

@@ -10,6 +10,10 @@ func addressRisks(views []core.AddressView) (out []core.Risk) {
 	for _, v := range views {
 		name := "address " + v.Address.Name + " (" + v.Address.IP + ")"
 		switch {
+		case v.Address.Paused != "":
+			out = append(out, about(v.Address.Name, risk(core.ProblemAddress, core.SeverityWarning,
+				"unless this cluster is a trial, free the IP, then: instar address resume "+v.Address.Name,
+				"%s is paused since a restore: %s", name, v.Address.Paused)))
 		case len(v.Holders) > 1:
 			out = append(out, about(v.Address.Name, risk(core.ProblemAddress, core.SeverityCritical,
 				"they do not hear each other: let their firewalls and the network pass IP protocol 112 (VRRP)",

@@ -11,6 +11,7 @@ import (
 // AddressCommands are the commands on floating addresses.
 type AddressCommands interface {
 	RemoveAddress(ctx context.Context, meta core.Meta, name string) (core.Applied, error)
+	ResumeAddress(ctx context.Context, meta core.Meta, name string) (core.Applied, error)
 }
 
 // Addresses has the operations on floating addresses. An apply declares them.
@@ -20,7 +21,7 @@ type Addresses struct {
 	Ask      func(context.Context) []core.AddressView // asks the members which addresses they hold
 }
 
-type removeAddressInput struct {
+type addressInput struct {
 	route.WriteInput
 	Address string `path:"address" maxLength:"63"`
 }
@@ -37,8 +38,15 @@ func (h Addresses) Routes() []route.Route {
 			ID: "remove-address", Path: "DELETE /v1/addresses/{address}",
 			Summary: "Remove a floating address",
 			Roles:   route.Operators, Scope: route.WholeCluster, Verb: core.VerbAddressRemove,
-		}, func(ctx context.Context, meta core.Meta, in *removeAddressInput) (core.Applied, error) {
+		}, func(ctx context.Context, meta core.Meta, in *addressInput) (core.Applied, error) {
 			return h.Commands.RemoveAddress(ctx, meta, in.Address)
+		}),
+		route.Write(route.Operation{
+			ID: "resume-address", Path: "POST /v1/addresses/{address}/resume",
+			Summary: "Let a restored cluster take a floating address that is free now",
+			Roles:   route.Operators, Scope: route.WholeCluster, Verb: core.VerbAddressResume,
+		}, func(ctx context.Context, meta core.Meta, in *addressInput) (core.Applied, error) {
+			return h.Commands.ResumeAddress(ctx, meta, in.Address)
 		}),
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -28,7 +29,7 @@ const (
 
 func (u commands) addressCommand() *cli.Command {
 	return &cli.Command{
-		Name: "address", Usage: "IP addresses that move to another node when theirs fails: list, remove",
+		Name: "address", Usage: "IP addresses that move to another node when theirs fails: list, remove, resume",
 		Subcommands: []*cli.Command{
 			{
 				Name: "list", Aliases: []string{"ls"}, Usage: "list floating addresses with the nodes that hold them",
@@ -41,6 +42,16 @@ func (u commands) addressCommand() *cli.Command {
 					"Example:\n  instar address remove public -wait",
 				Flags:  append(follow.WaitFlags("no node has its IP"), ui.YesFlag(), ui.ReasonFlag()),
 				Action: connect.OneArgument("address", u.addressRemove),
+			},
+			{
+				Name: "resume", Usage: "let a restored cluster take an address that is free now", ArgsUsage: "ADDRESS",
+				Description: "A restore pauses an address that another machine answers.\n\n" +
+					"Example:\n  instar address resume public",
+				Flags: []cli.Flag{
+					ui.ReasonFlag(),
+					&cli.DurationFlag{Name: "timeout", Value: time.Minute, Usage: "how long to wait for a holder (exit code 3)"},
+				},
+				Action: connect.OneArgument("address", u.addressResume),
 			},
 		},
 	}
@@ -65,6 +76,9 @@ func (u commands) addressList(c *cli.Context, api *client.Client) error {
 }
 
 func holders(v *core.AddressView) string {
+	if len(v.Holders) == 0 && v.Address.Paused != "" {
+		return "no node (paused since a restore)"
+	}
 	if len(v.Holders) == 0 && len(v.Unreachable) > 0 {
 		return "no node that answers"
 	}
@@ -114,6 +128,26 @@ func (u commands) addressRemove(c *cli.Context, api *client.Client, name string)
 	}.FollowApplied(u.UI, c, applied)
 }
 
+func (u commands) addressResume(c *cli.Context, api *client.Client, name string) error {
+	applied, err := api.ResumeAddress(c.Context, connect.Write(c), name)
+	if err != nil {
+		return err
+	}
+
+	var v core.AddressView
+	err = follow.Until(u.UI, c, func(ctx context.Context) (left string, err error) {
+		v, err = findAddress(ctx, api, name)
+		if len(v.Holders) != 1 {
+			left = "waiting for one node to hold address " + name
+		}
+		return left, err
+	})
+	if err != nil {
+		return err
+	}
+	return u.Done(c, applied, "address %s (%s) is held by %s", name, v.Address.IP, holders(&v))
+}
+
 // awaitHolders waits until each address of a plan has one holder.
 func (u commands) awaitHolders(c *cli.Context, api *client.Client, plan *core.Plan) error {
 	for _, p := range plan.Addresses {
@@ -129,6 +163,9 @@ func (u commands) awaitHolders(c *cli.Context, api *client.Client, plan *core.Pl
 				looks = 0
 			}
 			switch {
+			case v.Address.Paused != "" && v.Address.IP == p.IP:
+				return "", ui.Failed("address %s is paused since a restore: %s", p.Address, v.Address.Paused).
+					WithHint("unless this cluster is a trial, free the IP, then: instar address resume %s", p.Address)
 			case len(v.Holders) > 1:
 				return fmt.Sprintf("address %s is held by %s; if that stays so, let their firewalls pass IP protocol 112",
 					p.Address, english.And(v.Holders)), nil

@@ -184,7 +184,15 @@ func (n *Node) replace(
 		if err != nil {
 			return nil, err
 		}
-		ops = slices.Concat(ops, moved, paused, backups)
+		addresses, err := n.pauseAddresses(ctx, snapshot)
+		if err != nil {
+			return nil, err
+		}
+		copies, err := n.doubtCopies(ctx, snapshot)
+		if err != nil {
+			return nil, err
+		}
+		ops = slices.Concat(ops, moved, paused, backups, addresses, copies)
 		recovery := core.Recovery{Format: core.Format, Since: time.Now().UTC().Round(0), Rebuild: rebuild}
 		recovery.Tokens, err = cluster.CountRestoredTokens(ctx, snapshot, ops)
 		if err != nil {
@@ -204,4 +212,16 @@ func (n *Node) replace(
 		}
 		return append(ops, core.Op{Kind: core.KindRecovery, ID: core.RecoveryObject, Value: value, IfSeq: core.AnySeq}), nil
 	})
+}
+
+// putAll returns the writes that store objects of a kind.
+func putAll[T any](kind core.Kind, objects []T, id func(*T) string) (ops []core.Op, err error) {
+	for i := range objects {
+		value, err := json.Marshal(objects[i])
+		if err != nil {
+			return nil, fmt.Errorf("restore: %w", err)
+		}
+		ops = append(ops, core.Op{Kind: kind, ID: id(&objects[i]), Value: value, IfSeq: core.AnySeq})
+	}
+	return ops, nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/instarhq/instar/core"
 )
@@ -36,4 +37,26 @@ func (n *Node) moveVolumeSnapshots(ctx context.Context, snapshot Lister, manifes
 		ops = append(ops, core.Op{Kind: o.Kind, ID: o.ID, Value: value, IfSeq: core.AnySeq})
 	}
 	return ops, nil
+}
+
+// doubtCopies returns the writes that mark the copies of volumes as empty which the running cluster does not have. A
+// new machine may have only the name of a copy's node. A node that does have the data reports that again.
+func (n *Node) doubtCopies(ctx context.Context, snapshot Lister) ([]core.Op, error) {
+	restored, err := decodeAll[core.VolumeReplica](ctx, snapshot, core.KindVolumeReplica)
+	if err != nil {
+		return nil, err
+	}
+	current, err := decodeAll[core.VolumeReplica](ctx, n.Store, core.KindVolumeReplica)
+	if err != nil {
+		return nil, err
+	}
+
+	var doubted []core.VolumeReplica
+	for _, replica := range restored {
+		if !slices.ContainsFunc(current, func(c core.VolumeReplica) bool { return c.ID() == replica.ID() }) {
+			replica.State = core.ReplicaEmpty
+			doubted = append(doubted, replica)
+		}
+	}
+	return putAll(core.KindVolumeReplica, doubted, (*core.VolumeReplica).ID)
 }
