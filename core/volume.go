@@ -155,6 +155,8 @@ type VolumeView struct {
 	LastSnapshot *VolumeSnapshot `json:"last_snapshot,omitempty"` // the newest saved one that has the volume
 	// Directory is where its node has the data; empty: unknown.
 	Directory string `json:"directory,omitempty"`
+	// SnapshotReplaces says why the next snapshot or backup replaces the running instance; empty: no reason is known.
+	SnapshotReplaces string `json:"snapshot_replaces,omitempty"`
 	// SharedWith are the other services that declare it.
 	SharedWith []string `json:"shared_with,omitempty"`
 	// Move is the newest move of the volume; nil: none.

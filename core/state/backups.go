@@ -1,6 +1,7 @@
 package state
 
 import (
+	"slices"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -16,17 +17,36 @@ func BackupRepository(r Reader) (core.BackupRepository, error) {
 	return repository, nil
 }
 
-// RestoreCommand returns the command that restores the newest saved data of a volume; empty: there is none.
-func RestoreCommand(r Reader, vol *core.Volume) string {
-	command, newest := "", time.Time{}
-	if s, there := NewestVolumeSnapshot(r, vol.Service); there && s.Has(vol.Name) {
-		command = "instar volume restore " + vol.Service + " " + s.Name
-		if !s.PrecedesRestore() {
-			newest = s.Taken
+// LastBackup returns the time of the newest backup that is known to have a volume; zero: there is none.
+func LastBackup(r Reader, vol *core.Volume) time.Time {
+	repository, _ := BackupRepository(r) // without one, nothing is saved
+	saved := repository.Saved[vol.ID()]
+	if vol.Source != "" && !repository.Excludes(vol.ID()) {
+		saved = repository.Complete
+	}
+	if saved.Before(vol.Created) && !vol.Restored { // it is that of an earlier volume with this name
+		return time.Time{}
+	}
+	return saved
+}
+
+// FirstBackupHint says how a volume gets its first backup. It is empty if the volume has one, or if the operator saves
+// it in another way.
+func FirstBackupHint(r Reader, vol *core.Volume) string {
+	for _, s := range Schedules.All(r) {
+		isAccepted := s.Accepted != nil && slices.Contains(s.Accepted.Volumes, vol.ID())
+		if s.Volumes && (vol.Source == "" || isAccepted) {
+			return ""
 		}
 	}
-	if repository, _ := BackupRepository(r); repository.Saved[vol.ID()].After(newest) {
-		return "instar backup restore " + vol.Service
+
+	switch repository, err := BackupRepository(r); {
+	case err != nil:
+		return "instar backup init ADDRESS, then instar backup schedule"
+	case repository.Excludes(vol.ID()) || !LastBackup(r, vol).IsZero():
+		return ""
+	case repository.Paused:
+		return "instar backup resume, then instar backup create"
 	}
-	return command
+	return "instar backup create"
 }

@@ -63,7 +63,7 @@ type restoreVolumesInput struct {
 
 // Routes returns the operations on volumes and their snapshots.
 func (f *Feature) Routes() []route.Route {
-	return slices.Concat(f.volumeRoutes(), f.volumeSnapshotRoutes(), f.moveRoutes(), f.failoverRoutes())
+	return slices.Concat(f.volumeRoutes(), f.volumeSnapshotRoutes(), f.moveRoutes(), f.failoverRoutes(), f.dataRoutes())
 }
 
 func (f *Feature) volumeRoutes() []route.Route {
@@ -223,10 +223,16 @@ func (f *Feature) failoverRoutes() []route.Route {
 	}
 }
 
+func volumeView(r state.Reader, vol core.Volume) core.VolumeView {
+	view := state.VolumeView(r, vol)
+	view.SnapshotReplaces = state.WhySnapshotReplaces(r, &view)
+	return view
+}
+
 func (f *Feature) listVolumes(ctx context.Context, in *route.ListInput) (core.Page[core.VolumeView], error) {
 	v := f.State.View()
 	existing := route.Filter(state.Volumes.All(v), func(vol core.Volume) bool { return vol.Exists() })
-	view := func(vol core.Volume) core.VolumeView { return state.VolumeView(v, vol) }
+	view := func(vol core.Volume) core.VolumeView { return volumeView(v, vol) }
 	page := route.Page(ctx, *in, v.Seq(), route.Map(existing, view))
 	f.addCopies(ctx, v, page.Items)
 	return page, nil
@@ -238,7 +244,7 @@ func (f *Feature) showVolume(ctx context.Context, in *VolumeInput) (core.VolumeV
 	if !ok || !vol.Exists() {
 		return core.VolumeView{}, core.Errorf(core.CodeNotFound, "no volume %q", id).WithObject(core.KindVolume, id)
 	}
-	views := []core.VolumeView{state.VolumeView(v, vol)}
+	views := []core.VolumeView{volumeView(v, vol)}
 	f.addCopies(ctx, v, views)
 	return views[0], nil
 }

@@ -33,13 +33,14 @@ func (a *Agent) checkVolumeData(ctx context.Context, view *state.View, vol *core
 		}
 	}
 	remedy := "Mount its disk, or copy the data there"
-	if command := state.RestoreCommand(view, vol); command != "" {
-		remedy = fmt.Sprintf("Mount its disk, or restore it with %#q", command)
+	if advice := state.DataOf(view, vol.Service, nil, time.Time{}).Of(vol.Name).Advice(); advice != "" {
+		remedy = "Mount its disk. Otherwise, " + advice
 	}
 	g, hasCopies := state.ReplicatedOf(view, vol.Service)
 	if hasCopies && g.HasWholeCopy(view) { // an empty directory would empty the copies, too
 		return sdk.NotFound("its data is missing: node %s has no directory %s. Mount its disk, or start from a copy with "+
-			"`instar volume failover %s`", a.cfg.Node, path, vol.Service)
+			"`instar volume failover %s`, which works once the copies are %s behind",
+			a.cfg.Node, path, vol.Service, g.MaxLoss)
 	}
 	return sdk.NotFound("its data is missing: node %s has no directory %s. %s. To start without data, create the "+
 		"directory", a.cfg.Node, path, remedy)

@@ -26,12 +26,25 @@ func (f *Facts) age(since time.Time) core.Duration {
 }
 
 // describeBackup says how old the last backup of a volume is.
-func (f *Facts) describeBackup(volume string) string {
-	repository, _ := state.BackupRepository(f.View) // without one, nothing is saved
-	if saved, has := repository.Saved[volume]; has {
+func (f *Facts) describeBackup(vol *core.Volume) string {
+	if saved := state.LastBackup(f.View, vol); !saved.IsZero() {
 		return fmt.Sprintf("its last backup is %s old", f.age(saved))
 	}
 	return "no backup in a repository"
+}
+
+// ofSoleVolume says what would be left of a volume of a standalone node.
+func (f *Facts) ofSoleVolume(vol *core.Volume) core.Risk {
+	r := core.Risk{Service: vol.Service, Message: "volume " + vol.ID() + " has no copy, and " + f.describeBackup(vol)}
+	switch hint := state.FirstBackupHint(f.View, vol); {
+	case !state.LastBackup(f.View, vol).IsZero():
+		r.Severity = core.SeverityNotice
+	case hint == "":
+		r.Severity, r.Hint = core.SeverityWarning, "whether it is saved in another way is unknown to this check"
+	default:
+		r.Severity, r.Hint = core.SeverityCritical, hint
+	}
+	return r
 }
 
 func (f *Facts) ofRepository() []core.Risk {

@@ -44,7 +44,11 @@ func Check(f *Facts) (out []core.Risk) {
 		node := m.Member.Name
 		l := &loss{Facts: f, node: node, endsQuorum: m.Reachable && m.Voter && status.Tolerates <= 0}
 		found := slices.Concat(l.ofQuorum(&m), ofTraffic(v, status, node), l.ofServices(), ofArtifacts(v, status, node))
-		if len(found) == 0 {
+		switch {
+		case len(found) > 0:
+		case status.Leader == "":
+			found = finding(core.SeverityWarning, "", "what its loss would cost is unknown: the state may be old")
+		default:
 			found = finding(core.SeverityNotice, "", "the other nodes can take over its work")
 		}
 		for _, risk := range found {
@@ -54,6 +58,26 @@ func Check(f *Facts) (out []core.Risk) {
 	}
 	if status.Leader == "" {
 		out = append(out, finding(core.SeverityCritical, "bring voters back", "the cluster has no leader")...)
+	}
+	for i := range status.Addresses {
+		out = append(out, ofAddress(&status.Addresses[i])...)
+	}
+	return append(out, f.ofBackups()...)
+}
+
+// CheckStandalone is Check for a node that is no member of a cluster. That it is alone is a choice of its operator, so
+// only data without a backup is critical.
+func CheckStandalone(v *state.View, node string, now time.Time) []core.Risk {
+	f := &Facts{View: v, Now: now}
+	out := finding(core.SeverityNotice, "", "it is standalone: all services would be down until it is back or restored")
+	for _, vol := range state.Volumes.All(v) {
+		if vol.Exists() {
+			out = append(out, f.ofSoleVolume(&vol))
+		}
+	}
+
+	for i := range out {
+		out[i].Node = node
 	}
 	return append(out, f.ofBackups()...)
 }
@@ -79,12 +103,8 @@ func ofTraffic(v *state.View, status *core.ClusterStatus, node string) (out []co
 		out = append(out, finding(core.SeverityCritical, "configure its traffic target on another node",
 			"no other node carries route %s", route)...)
 	}
-	for _, a := range status.Addresses {
-		canTakeOver := func(other string) bool { return other != node && !slices.Contains(a.Unreachable, other) }
-		if slices.Contains(a.Holders, node) && !slices.ContainsFunc(a.Nodes, canTakeOver) {
-			out = append(out, finding(core.SeverityCritical, "add a node with a traffic target in its subnet",
-				"no other reachable node can hold address %s", a.Address.Name)...)
-		}
+	for i := range status.Addresses {
+		out = append(out, ofHolder(&status.Addresses[i], node)...)
 	}
 	return out
 }
@@ -154,9 +174,13 @@ func (l *loss) ofVolumes(svc *core.Service) []core.Risk {
 	for i := range spec.Volumes {
 		vol, there := state.Volumes.Get(l.View, spec.Volumes[i].ID(svc.Name))
 		if there && vol.Exists() && vol.Node == l.node && spec.Volumes[i].StaysOnNode() {
-			return finding(core.SeverityCritical, "set copies = 2 in the volume",
+			hint := "set copies = 2 in the volume"
+			if vol.Source != "" {
+				hint = "only a volume without a source can have copies"
+			}
+			return finding(core.SeverityCritical, hint,
 				"service %s would be down until the node returns: volume %s has no copy, and %s",
-				svc.Name, vol.ID(), l.describeBackup(vol.ID()))
+				svc.Name, vol.ID(), l.describeBackup(&vol))
 		}
 	}
 	return nil
@@ -170,7 +194,13 @@ func (l *loss) ofCopies(service string, g *state.Replicated) []core.Risk {
 			ages = append(ages, (c.Age.Std() + time.Second - 1).Truncate(time.Second))
 		}
 	}
+	unknown := slices.IndexFunc(l.Copies, func(c core.VolumeReplicaView) bool {
+		return c.Service == g.Service && c.State != core.ReplicaEmpty && c.Age == 0
+	})
 	switch {
+	case len(ages) == 0 && unknown >= 0:
+		return finding(core.SeverityCritical, "instar volume show "+g.Volumes[0].ID()+" says why",
+			"service %s has no current copy that answers: the age of the one on %s is unknown", service, l.Copies[unknown].Node)
 	case len(ages) == 0:
 		return finding(core.SeverityCritical, "instar volume show "+g.Volumes[0].ID()+" says why",
 			"service %s has no current copy of its volumes on a node that can run it", service)

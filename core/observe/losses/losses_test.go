@@ -58,7 +58,17 @@ func TestCheck(t *testing.T) {
 			}
 		}
 	}
+	address := func(a core.AddressView) change {
+		a.Address.Name, a.Nodes = "a", []string{"n1", "n2"}
+		return func(_ *state.Tx, s *core.ClusterStatus) { s.Addresses = []core.AddressView{a} }
+	}
 	for want, arrange := range map[string]change{
+		"can hold address a":     address(core.AddressView{Holders: []string{"n1"}, Unable: []string{"n2"}}),
+		"not: address a":         address(core.AddressView{Holders: []string{"n1"}}),
+		"critical no node holds": address(core.AddressView{}),
+		"address a is unknown":   address(core.AddressView{Unreachable: []string{"n2"}}),
+		"would cost is unknown":  func(_ *state.Tx, s *core.ClusterStatus) { s.Leader = "" },
+
 		"n1 warning service sick would be down": survivor("sick", 2, false, true),
 		"n1 warning service warm would be down": survivor("warm", 1, true, true),
 		"n1 warning service cut would be down":  survivor("cut", 2, true, false),

@@ -36,5 +36,26 @@ func backupRisks(v *state.View, now time.Time) (out []core.Risk) {
 		out = append(out, risk(core.ProblemBackupOverdue, core.SeverityCritical, "instar backup status",
 			"a complete backup is overdue since %s", deadline.UTC().Format(layout)))
 	}
-	return out
+	return append(out, unsavedRisk(v)...)
+}
+
+// unsavedRisk names the volumes that one failed disk would destroy.
+func unsavedRisk(v *state.View) []core.Risk {
+	var ids []string
+	hint := ""
+	for id, vol := range state.Volumes.All(v) {
+		_, hasCopies := state.ReplicatedOf(v, vol.Service)
+		if !vol.Exists() || hasCopies {
+			continue
+		}
+		if remedy := state.FirstBackupHint(v, &vol); remedy != "" {
+			ids, hint = append(ids, id), remedy
+		}
+	}
+
+	if len(ids) == 0 {
+		return nil
+	}
+	return []core.Risk{risk(core.ProblemNoBackup, core.SeverityNotice, hint,
+		"no backup has the data of %s, which is on one disk only", listSome(ids))}
 }

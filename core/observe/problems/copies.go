@@ -2,6 +2,7 @@ package problems
 
 import (
 	"slices"
+	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/planning"
@@ -14,6 +15,10 @@ func replicaRisks(v *state.View) (out []core.Risk) {
 		move, _ := state.VolumeMoveOf(v, g.Service)
 		command := "instar volume failover " + g.Service
 		switch silence := state.WhyUnavailable(v, g.Node, core.NodeUnreachable); {
+		case move.State == core.VolumeFencing && move.Awaits != "" && !canFailOver(v, g.Service):
+			out = append(out, serviceRisk(g.Service, core.ProblemFailover, core.SeverityCritical,
+				"bring node "+g.Node+" or that of a copy back. To restore older data instead, first: "+command+" -cancel",
+				"service %s does not fail over by itself: %s", g.Service, move.Awaits))
 		case move.State == core.VolumeFencing && move.Awaits != "":
 			out = append(out, serviceRisk(g.Service, core.ProblemFailover, core.SeverityCritical,
 				"bring node "+g.Node+" back, or see what would be lost: "+command,
@@ -28,7 +33,7 @@ func replicaRisks(v *state.View) (out []core.Risk) {
 				"service %s fails over as soon as no instance can write on node %s", g.Service, g.Node))
 		case canFailOver(v, g.Service):
 			out = append(out, serviceRisk(g.Service, core.ProblemFailover, core.SeverityCritical,
-				"this says what it loses, and asks: "+command,
+				"this says what it loses, "+savedBeside(v, g.Service)+"and asks: "+command,
 				"service %s can start from a copy of its volumes: %s", g.Service, silence))
 		default:
 			out = slices.Concat(out, copyRisks(v, &g), guardRisks(v, &g))
@@ -37,10 +42,24 @@ func replicaRisks(v *state.View) (out []core.Risk) {
 	return out
 }
 
-// canFailOver reports whether the node of a service's volumes is silent, and a copy has their data.
+// canFailOver reports whether the node of a service's volumes is silent, and the service can start from a copy.
 func canFailOver(v *state.View, service string) bool {
 	g, has := state.ReplicatedOf(v, service)
-	return has && g.HasWholeCopy(v) && state.WhyUnavailable(v, g.Node, core.NodeUnreachable) != ""
+	if !has || isAnswering(v, g.Node) {
+		return false
+	}
+	best, _ := planning.DataOf(v, g.Service, nil, time.Time{}).Best()
+	return best.Kind == core.DataCopy
+}
+
+// savedBeside names the newest saved data of a service that can fail over. Only the node of a copy knows its age.
+func savedBeside(v *state.View, service string) string {
+	data := state.DataOf(v, service, nil, time.Time{})
+	data.Places = slices.DeleteFunc(data.Places, func(p core.DataPlace) bool { return p.Kind == core.DataCopy })
+	if saved, has := data.Best(); has {
+		return "whether " + saved.Text() + " is newer, "
+	}
+	return ""
 }
 
 // copyRisks returns the copies that are not current, or missing.

@@ -1,7 +1,8 @@
 package problems
 
 import (
-	"fmt"
+	"cmp"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -20,7 +21,7 @@ func serviceRisks(v *state.View) []core.Risk {
 		}
 		if held, is := state.HeldBy(v, &svc); is && held.Instance != "" {
 			out = append(out, serviceRisk(name, core.ProblemWaitsForNode, core.SeverityCritical,
-				"if you have made sure that it is off: instar cluster remove "+held.Node.Node,
+				removalHint(v, name, held.Node.Node),
 				"service %s waits for node %s, which is %s: %s may still run there, and no other instance may run beside it",
 				name, held.Node.Node, held.Node.Text(), held.Instance))
 		} else if vol, is := state.LostVolume(v, &svc); is {
@@ -56,13 +57,29 @@ func serviceRisks(v *state.View) []core.Risk {
 	return out
 }
 
-// lostVolumeHint recommends a snapshot only if its data exists.
+// lostVolumeHint recommends only data that exists, and an empty volume only if no copy has the last data.
 func lostVolumeHint(v *state.View, vol *core.Volume) string {
 	empty := "begin with an empty volume: instar volume remove " + vol.ID()
-	if command := state.RestoreCommand(v, vol); command != "" {
-		return fmt.Sprintf("restore its data with %#q, or %s", command, empty)
+	data := planning.DataOf(v, vol.Service, nil, time.Time{}).Of(vol.Name)
+	switch advice := data.Advice(); {
+	case slices.ContainsFunc(data.Places, func(p core.DataPlace) bool { return p.Kind == core.DataCopy }):
+		return advice
+	case advice != "":
+		return advice + "; or " + empty
 	}
 	return "no snapshot in the cluster has its data; to " + empty
+}
+
+// removalHint says how to give up the node for which a service waits, and what is left of its data then.
+func removalHint(v *state.View, service, node string) string {
+	hint := "if you have made sure that it is off: instar cluster remove " + node
+	data := planning.DataOf(v, service, nil, time.Time{})
+	if len(data.Places) == 0 || data.Places[0].Kind != core.DataVolume {
+		return hint
+	}
+
+	data.Places = slices.DeleteFunc(data.Places, func(p core.DataPlace) bool { return p.Node == node })
+	return hint + ". That gives up the newest data; then " + cmp.Or(data.Advice(), "no copy or backup has any")
 }
 
 // imbalanceRisk reports that one node has far more instances than another, if a rebalance would move some.

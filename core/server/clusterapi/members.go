@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/nodes"
 	"github.com/instarhq/instar/core/observe/losses"
 	"github.com/instarhq/instar/core/observe/problems"
 	"github.com/instarhq/instar/core/server/route"
@@ -150,7 +151,7 @@ func (h Members) status(ctx context.Context, _ *struct{}) (core.ClusterStatus, e
 
 func (h Members) check(ctx context.Context, _ *struct{}) (core.ClusterCheck, error) {
 	if h.Membership == nil {
-		return core.ClusterCheck{}, h.errStandalone()
+		return core.ClusterCheck{Risks: losses.CheckStandalone(h.State.View(), h.Node, h.Problems.Now())}, nil
 	}
 	status, err := h.Membership.Status(ctx)
 	if err != nil {
@@ -187,7 +188,10 @@ func (h Members) revokeToken(ctx context.Context, meta core.Meta, in *revokeToke
 }
 
 func (h Members) leave(ctx context.Context, meta core.Meta, in *leaveInput) (core.Applied, error) {
-	return core.Applied{}, h.Membership.Leave(ctx, meta, in.Body.Drain)
+	if err := h.Membership.Leave(ctx, meta, in.Body.Drain); err != nil {
+		return core.Applied{}, err
+	}
+	return core.Applied{Warnings: nodes.EffectsOfRemoval(h.State.View(), h.Node)}, nil
 }
 
 func (h Members) remove(ctx context.Context, meta core.Meta, in *removeInput) (core.Applied, error) {
@@ -197,7 +201,10 @@ func (h Members) remove(ctx context.Context, meta core.Meta, in *removeInput) (c
 	if h.Membership == nil {
 		return core.Applied{}, h.errStandalone()
 	}
-	return applied(h.Membership.Remove(ctx, meta, in.Node, in.Force))
+
+	warnings := nodes.EffectsOfRemoval(h.State.View(), in.Node)
+	receipt, err := h.Membership.Remove(ctx, meta, in.Node, in.Force)
+	return core.Applied{Receipt: receipt, Warnings: warnings}, err
 }
 
 func (h Members) renewCertificate(ctx context.Context, meta core.Meta, in *changeNodeInput) (core.Applied, error) {

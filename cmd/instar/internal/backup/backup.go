@@ -13,6 +13,7 @@ import (
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 func (u commands) backupCommand() *cli.Command {
@@ -21,11 +22,9 @@ func (u commands) backupCommand() *cli.Command {
 		Subcommands: slices.Concat(u.backupSetupCommands(), []*cli.Command{
 			{
 				Name: "create", Usage: "make a backup now; the exit code is 1 if it lacks something",
-				Description: "Example:\n  instar backup create", Flags: jobFlags(),
-				Action: connect.NoArgument(func(c *cli.Context, api *client.Client) error {
-					job, err := api.CreateBackup(c.Context, connect.Write(c))
-					return u.followJob(c, api, job, err)
-				}),
+				Description: "Example:\n  instar backup create",
+				Flags:       append(jobFlags(), &cli.BoolFlag{Name: "plan", Usage: "only say which instances it would replace"}),
+				Action:      connect.NoArgument(u.backupCreate),
 			},
 			u.backupRestoreCommand(),
 			{
@@ -61,6 +60,32 @@ func (u commands) backupCommand() *cli.Command {
 			},
 		}, u.backupReadCommands()),
 	}
+}
+
+func (u commands) backupCreate(c *cli.Context, api *client.Client) error {
+	volumes, err := u.sayReplacements(c, api, "the backup")
+	if err != nil {
+		return err
+	}
+	if c.Bool("plan") {
+		return u.Show(c, volumes, func() error {
+			u.Say("would save the state and %s\n", english.Count(len(volumes), "volume"))
+			return nil
+		})
+	}
+
+	job, err := api.CreateBackup(c.Context, connect.Write(c))
+	return u.followJob(c, api, job, err)
+}
+
+// sayReplacements names the instances that a backup replaces, and returns the volumes that it saves.
+func (u commands) sayReplacements(c *cli.Context, api *client.Client, what string) ([]core.VolumeView, error) {
+	repository, err := api.BackupRepository(c.Context)
+	if err != nil {
+		return nil, err
+	}
+	isSaved := func(v *core.Volume) bool { return !repository.Excludes(v.ID()) }
+	return follow.NewDataReport(u.UI, c, api).Replacements(what, isSaved)
 }
 
 func jobFlags() []cli.Flag {

@@ -6,6 +6,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
+	"github.com/instarhq/instar/cmd/instar/internal/follow"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
@@ -22,6 +23,8 @@ func (u commands) backupRestoreCommand() *cli.Command {
 			fromFlag(),
 			&cli.StringFlag{Name: "node", Usage: "the `NODE` that gets the data if its own one is gone"},
 			&cli.StringFlag{Name: "as", Usage: "give the data to another `SERVICE`, which you can apply afterwards"},
+			&cli.BoolFlag{Name: "plan", Usage: "only say which data the service would get, and where newer data is"},
+			&cli.BoolFlag{Name: "accept-older", Usage: "restore although a copy has newer data, which is set aside"},
 			&cli.BoolFlag{Name: "all", Usage: "on an empty node: restore the cluster, its secrets and all data"},
 			&cli.StringFlag{Name: "repository", Usage: "with -all: the `ADDRESS` of the repository"},
 			&cli.BoolFlag{Name: "without-secrets", Usage: "with -all: do not restore the secrets; you must set them again"},
@@ -32,6 +35,9 @@ func (u commands) backupRestoreCommand() *cli.Command {
 }
 
 func (u commands) backupRestore(c *cli.Context, api *client.Client) error {
+	if c.Bool("all") && c.Bool("plan") {
+		return ui.Usage("-plan is for one service; -all shows the backup, and asks")
+	}
 	if c.Bool("all") {
 		return u.restoreSite(c, api)
 	}
@@ -44,18 +50,38 @@ func (u commands) backupRestore(c *cli.Context, api *client.Client) error {
 	}
 	how := core.BackupRestoreRequest{
 		From: backupChoice(c.String("from")), Node: c.String("node"), As: c.String("as"), Plan: true,
+		AcceptOlder: c.Bool("accept-older"),
 	}
 	plan, err := api.RestoreFromBackup(c.Context, connect.Write(c), service, how)
 	if err != nil {
 		return err
 	}
+
+	report := follow.NewDataReport(u.UI, c, api)
 	for _, t := range plan.Transfers {
-		u.Say("%s on node %s gets the data of %s (%s)\n", t.Text(), t.Node, localTime(t.Taken), table.Size(t.Bytes))
+		report.Note("%s (%s) goes from backup %s to node %s", t.Text(), table.Size(t.Bytes), plan.Backup, t.Node)
+		report.Plan(plan.Service, placeOf(&t.BackupPart))
+	}
+	if c.Bool("plan") {
+		return u.Show(c, plan, func() error { return nil })
 	}
 	if err := u.Confirm(c, "Restore "+plan.Service+" from backup "+plan.Backup+"?"); err != nil {
 		return err
 	}
+
 	how.From, how.Plan = plan.Backup, false
 	job, err := api.RestoreFromBackup(c.Context, connect.Write(c), service, how)
-	return u.followJob(c, api, job, err)
+	if err := u.followJob(c, api, job, err); err != nil {
+		return err
+	}
+
+	report.Services(plan.Service)
+	for _, t := range plan.Transfers {
+		report.Result(plan.Service, placeOf(&t.BackupPart))
+	}
+	return nil
+}
+
+func placeOf(p *core.BackupPart) core.DataPlace {
+	return core.DataPlace{Kind: core.DataBackup, Volumes: p.Volumes, Taken: p.Taken, Revision: p.Revision}
 }

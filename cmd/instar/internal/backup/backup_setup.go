@@ -37,8 +37,9 @@ func (u commands) backupSetupCommands() []*cli.Command {
 			Action: connect.OneArgument("address", u.backupInit),
 		},
 		{
-			Name: "schedule", Usage: "create, change or delete a schedule", ArgsUsage: "NAME",
-			Description: "Example:\n  instar backup schedule nightly -at @daily -zone Europe/Berlin -keep-daily 14",
+			Name: "schedule", Usage: "create, change or delete a schedule, or list them", ArgsUsage: "NAME|list",
+			Description: "Examples:\n  instar backup schedule nightly -at @daily -zone Europe/Berlin -keep-daily 14\n" +
+				"  instar backup schedule list",
 			Flags: []cli.Flag{
 				&cli.StringFlag{Name: "at", Usage: "the `TIMES`, as in a crontab: \"0 3 * * *\""},
 				&cli.StringFlag{Name: "zone", Value: "UTC", Usage: "the time `ZONE` of -at"},
@@ -155,13 +156,20 @@ func (u commands) backupInit(c *cli.Context, api *client.Client, address string)
 			u.Say("  the cluster keeps %s as a secret\n", english.And(slices.Sorted(maps.Keys(access.Env))))
 		}
 		u.Say("  keep the address, the password and the credentials outside the cluster: a restore needs them\n")
+		u.SayWarnings(stored.Warnings)
 		return nil
 	})
 }
 
 func (u commands) backupSchedule(c *cli.Context, api *client.Client, name string) error {
+	// It is no subcommand, because a schedule may have this name.
+	isChange := c.Bool("delete") || c.IsSet("at")
+	if !isChange && (name == "list" || name == "ls") {
+		return u.backupScheduleList(c, api)
+	}
+
 	if c.Bool("delete") == c.IsSet("at") {
-		return ui.Usage("expected either -at or -delete").WithHint("`instar backup status` lists the schedules")
+		return ui.Usage("expected either -at or -delete").WithHint("`instar backup schedule list` lists the schedules")
 	}
 	if c.Bool("delete") {
 		receipt, err := api.DeleteBackupSchedule(c.Context, connect.Write(c), name)
@@ -178,7 +186,30 @@ func (u commands) backupSchedule(c *cli.Context, api *client.Client, name string
 	if err != nil {
 		return err
 	}
+	_, _ = u.sayReplacements(c, api, "each backup") // the schedule is set, and the result of each backup says it, too
 	return u.Done(c, receipt, "%s", scheduleText(&s))
+}
+
+func (u commands) backupScheduleList(c *cli.Context, api *client.Client) error {
+	repository, err := api.BackupRepository(c.Context)
+	if err != nil && !core.IsNotFound(err) {
+		return err
+	}
+
+	return u.Show(c, append([]core.BackupSchedule{}, repository.Schedules...), func() error {
+		for i := range repository.Schedules {
+			u.Say("%s\n", scheduleText(&repository.Schedules[i]))
+		}
+		switch {
+		case err != nil:
+			u.Say("no schedules, and no repository: instar backup init ADDRESS\n")
+		case len(repository.Schedules) == 0:
+			u.Say("no schedules; add one: instar backup schedule nightly -at @daily -keep-daily 14\n")
+		case repository.Paused:
+			u.Say("%s paused since a restore: instar backup resume\n", u.Style.Warn("!"))
+		}
+		return nil
+	})
 }
 
 func scheduleText(s *core.BackupSchedule) string {

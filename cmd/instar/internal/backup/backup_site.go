@@ -2,14 +2,10 @@ package backup
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -34,6 +30,8 @@ type site struct {
 	begun   string // the backup whose state the node has already; empty: none
 	catalog backupindex.Catalog
 	backup  core.Backup
+	indexes map[string]*core.Backup // that were read, by name
+	report  *follow.DataReport
 }
 
 func (u commands) restoreSite(c *cli.Context, api *client.Client) error {
@@ -45,6 +43,7 @@ func (u commands) restoreSite(c *cli.Context, api *client.Client) error {
 		return err
 	}
 	s := &site{commands: u, c: c, api: api, repository: &restic.Repository{Access: access}}
+	s.report = follow.NewDataReport(u.UI, c, api)
 	for _, step := range []func(context.Context) error{
 		s.findBegun, s.chooseBackup, s.restoreCluster, s.approveRecovery, s.giveUpLostInstances, s.restoreData,
 	} {
@@ -53,7 +52,8 @@ func (u commands) restoreSite(c *cli.Context, api *client.Client) error {
 		}
 	}
 	return u.Show(c, s.backup, func() error {
-		u.SayDone("cluster %s is restored; `instar status` shows how its services start\n", s.backup.Cluster)
+		u.SayDone("cluster %s is restored as of %s\n", s.backup.Cluster, follow.Moment(s.backup.Time))
+		u.Say("  if disks of its former machines are left, they have newer data\n")
 		u.Say("  backups and Git sources are paused. Unless this is a trial: instar backup resume\n")
 		u.Say("  tokens that were revoked after the backup are valid again: instar token list\n")
 		return nil
@@ -80,13 +80,13 @@ func (s *site) findBegun(ctx context.Context) error {
 }
 
 func (s *site) chooseBackup(ctx context.Context) (err error) {
-	s.catalog, err = backupindex.List(ctx, s.repository)
-	if err != nil {
-		return err
-	}
 	from := backupChoice(s.c.String("from"))
 	if from == "" {
 		from = s.begun
+	}
+	s.catalog, err = backupindex.ListFor(ctx, s.repository, from)
+	if err != nil {
+		return err
 	}
 	chosen, err := s.catalog.Choose(backupindex.Choice{From: from})
 	if err != nil {
@@ -102,11 +102,13 @@ func (s *site) chooseBackup(ctx context.Context) (err error) {
 				"name one: -from %s for %s, or -from %s for %s", chosen.Name, chosen.Cluster, other.Name, other.Cluster)
 		}
 	}
-	s.backup, err = backupindex.Read(ctx, s.repository, chosen.Name)
+	s.backup, err = s.catalog.Read(ctx, s.repository, chosen.Name)
 	if err != nil {
 		return err
 	}
+	s.indexes = map[string]*core.Backup{s.backup.Name: &s.backup}
 	s.printBackup(&s.backup)
+	s.sayNewerBackup()
 	return s.Confirm(s.c, "Restore this cluster on node "+s.node+", and start its services?")
 }
 
@@ -119,7 +121,7 @@ func (s *site) restoreCluster(ctx context.Context) error {
 	defer func() { _ = os.RemoveAll(dir) }()
 	s.Say("restoring the state of the cluster\n")
 	indexes, _ := s.catalog.Snapshots(s.backup.Name)
-	if err := s.repository.Restore(ctx, indexes[0], dir, false); err != nil {
+	if err := s.repository.Restore(ctx, indexes[len(indexes)-1], dir, false); err != nil {
 		return err
 	}
 	state := secretkeys.NewSnapshot(s.UI, s.c, filepath.Join(dir, backupindex.StateFile))
@@ -217,84 +219,4 @@ func (s *site) removeLost(ctx context.Context, name string) error {
 		return nil
 	}
 	return err
-}
-
-// restoreData restores each service whose data is missing. If one fails, the others still get theirs.
-func (s *site) restoreData(ctx context.Context) (failures error) {
-	err := follow.Until(s.UI, s.c, func(ctx context.Context) (string, error) {
-		jobs, err := connect.All(ctx, s.api.BackupJobs, client.List{})
-		if i := slices.IndexFunc(jobs, func(j core.BackupJobView) bool { return j.IsRunning() }); i >= 0 {
-			return jobs[i].Progress, nil // of an interrupted command
-		}
-		return "", err
-	})
-	if err != nil {
-		return err
-	}
-	volumes, err := connect.All(ctx, s.api.Volumes, client.List{})
-	if err != nil {
-		return err
-	}
-	lost := map[string][]string{} // by service: its volumes, as a backup names them
-	for _, view := range volumes {
-		switch v, what := &view.Volume, "volume "+view.Volume.ID(); {
-		case slices.ContainsFunc(s.backup.Omitted, func(g core.BackupGap) bool { return g.What == what }):
-			s.Say("%s %s was excluded; `instar status` says how to start without it\n", s.Style.Warn("!"), what)
-		case v.Source == "":
-			lost[v.Service] = append(lost[v.Service], what)
-		}
-	}
-	for _, service := range slices.Sorted(maps.Keys(lost)) {
-		if err := s.restoreService(ctx, service, lost[service]); err != nil {
-			failures = errors.Join(failures, fmt.Errorf("%s: %w", service, err))
-		}
-	}
-	for _, p := range s.backup.Parts {
-		if p.Source != "" {
-			s.Say("%s instar does not write to %s; fetch it: instar backup files volumes/%s/%s -from %s -to FILE.tar\n",
-				s.Style.Warn("!"), p.Source, p.Service, p.Volumes[0], s.backup.Name)
-		}
-	}
-	if failures != nil {
-		return ui.Failed("the cluster is restored, but not all data: %v", failures).
-			WithHint("repeat the command, or use an earlier backup: instar backup restore SERVICE -from NAME")
-	}
-	return nil
-}
-
-// restoreService restores a service from the chosen backup, or from an earlier one if that lacks one of its volumes.
-func (s *site) restoreService(ctx context.Context, service string, volumes []string) error {
-	for _, b := range s.catalog.Backups(s.backup.ClusterID) {
-		if b.Time.After(s.backup.Time) || !slices.Contains(b.Services, service) {
-			continue
-		}
-		index, err := s.backup, error(nil)
-		if b.Name != index.Name {
-			index, err = backupindex.Read(ctx, s.repository, b.Name)
-		}
-		if err != nil {
-			return err
-		}
-		if !hasAll(&index, volumes) {
-			continue
-		}
-		how := core.BackupRestoreRequest{From: b.Name, Node: s.node, IfMissing: true}
-		job, err := s.api.RestoreFromBackup(ctx, connect.Write(s.c), service, how)
-		if err == nil {
-			job, err = s.awaitJob(s.c, s.api, job.Name)
-		}
-		if err == nil {
-			s.SayDone("%s\n", job.Result)
-		}
-		return err
-	}
-	return fmt.Errorf("no backup up to %s has %s", s.backup.Time.Format(time.RFC3339), strings.Join(volumes, " and "))
-}
-
-func hasAll(b *core.Backup, volumes []string) bool {
-	var has []string
-	for _, part := range b.Parts {
-		has = append(has, part.Contents()...)
-	}
-	return !slices.ContainsFunc(volumes, func(v string) bool { return !slices.Contains(has, v) })
 }

@@ -106,6 +106,7 @@ func (u commands) checkpointRestore(c *cli.Context, api *client.Client, text str
 	}
 	if !ui.ForPrograms(c) {
 		u.printReturn(&plan, c.Bool("delete-newer"))
+		u.sayDataAtReturn(c, api, &plan)
 	}
 	if c.Bool("plan") {
 		return cmp.Or(u.Show(c, plan, func() error { return nil }), ui.RefusedPlan(plan.Plan))

@@ -90,7 +90,9 @@ func (u commands) snapshotRestore(c *cli.Context) error {
 	u.SayDone("restored (record %d of %s)\n", receipt.Seq, receipt.Origin)
 	if view, err := api.Recovery(c.Context); err == nil && !c.Bool("approve") {
 		// after an error, recovery show has the same
+		u.sayAgeOfState(c, api, &view)
 		u.printLeftToDo(&view)
+		u.sayNotRestored(c, api)
 	}
 	if c.Bool("rebuild") {
 		u.Say("  the recovery is approved when every node has reported its instances: instar recovery show\n")
@@ -193,7 +195,7 @@ func (u commands) recoveryShow(c *cli.Context, api *client.Client) error {
 	if err != nil {
 		return err
 	}
-	return u.Show(c, view, func() error { return u.recovery(&view) })
+	return u.Show(c, view, func() error { return u.recovery(c, api, &view) })
 }
 
 // outcomes say what an approval does with the instances of a class.
@@ -215,11 +217,12 @@ func (u commands) printLeftToDo(v *core.RecoveryView) {
 	}
 }
 
-func (u commands) recovery(v *core.RecoveryView) error {
+func (u commands) recovery(c *cli.Context, api *client.Client, v *core.RecoveryView) error {
 	if v.Restored != nil {
 		u.Say("restored from %s\n  from %s with %d records, root %s\n",
 			v.Restored.Snapshot, v.Restored.Previous.Origin, v.Restored.Previous.Size, v.Restored.Previous.Root)
 		u.Say("  later changes (after record %d) are lost\n", v.Restored.Previous.Size)
+		u.sayAgeOfState(c, api, v)
 	}
 	if v.Tokens > 0 {
 		u.Say("%s\n",
@@ -228,6 +231,7 @@ func (u commands) recovery(v *core.RecoveryView) error {
 		u.Say("  check instar token list, and revoke them again: instar token revoke NAME\n")
 	}
 	u.printLeftToDo(v)
+	u.sayNotRestored(c, api)
 	switch {
 	case !v.Moved.IsZero():
 		u.Say("approved by %s; all traffic moved at %s\n", v.By, v.Moved.Local().Format(time.DateTime))
@@ -327,7 +331,7 @@ func unknownInstances(ctx context.Context, api *client.Client) ([]core.InstanceV
 
 func (u commands) approve(c *cli.Context, api *client.Client, view *core.RecoveryView, how core.ApproveRequest) error {
 	if !ui.ForPrograms(c) {
-		if err := u.recovery(view); err != nil {
+		if err := u.recovery(c, api, view); err != nil {
 			return err
 		}
 	}

@@ -142,6 +142,9 @@ func (u commands) volumeShow(c *cli.Context, api *client.Client, service, name s
 		if err := u.volumeTable([]core.VolumeView{v}); err != nil {
 			return err
 		}
+		if v.Directory != "" {
+			u.Say("directory on %s: %s\n", v.Volume.Node, table.Clean(v.Directory))
+		}
 		u.saySnapshots(&v)
 		u.sayCopies(&v)
 		return nil
@@ -149,6 +152,16 @@ func (u commands) volumeShow(c *cli.Context, api *client.Client, service, name s
 }
 
 func (u commands) volumeRemove(c *cli.Context, api *client.Client, service, name string) error {
+	report := follow.NewDataReport(u.UI, c, api)
+	data, _ := report.Read(service)
+	places := data.Of(name).Places
+	for _, p := range places {
+		isLast := places[0].Trouble != "" || p.Command != "" // the first place is the volume
+		if p.Kind == core.DataCopy && isLast {
+			report.Warn("this also gives up what may be its last data, in %s", p.Offer())
+		}
+	}
+
 	if err := u.Confirm(c, fmt.Sprintf("Delete the volume %s/%s with its data?", service, name)); err != nil {
 		return err
 	}

@@ -41,12 +41,16 @@ func (u commands) volumeFailover(c *cli.Context, api *client.Client, service str
 	if err != nil {
 		return err
 	}
-	if c.Bool("plan") {
-		return u.Show(c, plan, func() error { u.sayFailover(&plan); return nil })
-	}
+
 	if !ui.ForPrograms(c) {
 		u.sayFailover(&plan)
 	}
+	report := follow.NewDataReport(u.UI, c, api)
+	eachCopied(&plan, report.Plan)
+	if c.Bool("plan") {
+		return u.Show(c, plan, func() error { return nil })
+	}
+
 	question := "Fail over?"
 	if needsPowerOff(&plan) {
 		question = "Node " + plan.From + " is off: fail over?"
@@ -62,7 +66,28 @@ func (u commands) volumeFailover(c *cli.Context, api *client.Client, service str
 	if err != nil {
 		return err
 	}
-	return u.Show(c, move, func() error { u.SayDone("failed over %s\n", describeMove(&move)); return nil })
+
+	return u.Show(c, move, func() error {
+		u.SayDone("failed over %s\n", describeMove(&move))
+		report.Services(move.Services()...)
+		eachCopied(&move, report.Result)
+		return nil
+	})
+}
+
+// eachCopied calls say for each service whose volumes come from the copy of a failover.
+func eachCopied(m *core.VolumeMove, say func(service string, from core.DataPlace)) {
+	for _, service := range m.Services() {
+		from := core.DataPlace{Kind: core.DataCopy, Node: m.To, Taken: m.Failover.Taken}
+		for _, v := range m.Volumes {
+			if v.Service == service {
+				from.Volumes = append(from.Volumes, v.Name)
+			}
+		}
+		if len(from.Volumes) > 0 {
+			say(service, from)
+		}
+	}
 }
 
 func (u commands) cancelFailover(c *cli.Context, api *client.Client, service string) error {

@@ -97,6 +97,9 @@ func leftOfMove(ctx context.Context, api *client.Client, move *core.VolumeMove) 
 	if err != nil {
 		return "", err
 	}
+	if now.Name != move.Name && now.Failover != nil {
+		return "", fmt.Errorf("the move has ended, and a failover from %s has begun since", now.From)
+	}
 	if now.Name != move.Name {
 		return "", fmt.Errorf("the move has ended, and one from %s to %s has begun since", now.From, now.To)
 	}
@@ -115,9 +118,12 @@ func leftOfMove(ctx context.Context, api *client.Client, move *core.VolumeMove) 
 			return "", err
 		}
 		if b := view.Service.Backoff; b != nil && b.Failures > 1 {
+			hint := fmt.Sprintf("correct that, or move them back: instar volume move %s -to %s", now.Service, now.From)
+			if now.Failover != nil {
+				hint = "correct that; other data is in `instar volume snapshot list " + service + "`, or in a backup"
+			}
 			return "", core.Errorf(core.CodeConflict, "the volumes are on node %s, but service %s does not start there: %s",
-				now.To, service, b.Reason).
-				WithHint("correct that, or move them back: instar volume move %s -to %s", now.Service, now.From)
+				now.To, service, b.Reason).WithHint("%s", hint)
 		}
 	}
 	return "starting " + english.And(now.Services()) + " on " + now.To, nil

@@ -12,6 +12,9 @@ func (u commands) saySnapshots(v *core.VolumeView) {
 	if v.SnapshotBy != "" {
 		u.Say("\nsnapshots by %s\n", v.SnapshotBy)
 	}
+	if v.SnapshotReplaces != "" {
+		u.Say("a snapshot or backup replaces the instance: %s\n", table.Clean(v.SnapshotReplaces))
+	}
 	if s := v.LastSnapshot; s != nil {
 		u.Say("last snapshot %s (%s): %s\n", s.Name, table.Ago(s.Taken), pauseText(s))
 	}

@@ -28,7 +28,8 @@ func (u commands) volumeSnapshotCommand() *cli.Command {
 			"If the service has tasks with when = \"before_snapshot\", these make the data ready, and the instance stays.\n\n" +
 			"Examples:\n  instar volume snapshot redis\n  instar volume snapshot list redis\n" +
 			"  instar volume snapshot remove redis 20261223t041502z",
-		Flags: dataFlags(), Action: u.volumeSave,
+		Flags:  append(dataFlags(), &cli.BoolFlag{Name: "plan", Usage: "only say whether it would replace the instance"}),
+		Action: u.volumeSave,
 		Subcommands: []*cli.Command{
 			{
 				Name: "list", Aliases: []string{"ls"}, Usage: "snapshots of volumes, newest first", ArgsUsage: "[SERVICE]",
@@ -88,6 +89,19 @@ func (u commands) volumeSave(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
+	report := follow.NewDataReport(u.UI, c, api)
+	volumes, err := report.Replacements("the snapshot", func(v *core.Volume) bool {
+		isNamed := len(names) == 0 || slices.Contains(names, v.Name)
+		return v.Service == service && v.Source == "" && isNamed
+	})
+	if err != nil {
+		return err
+	}
+	if c.Bool("plan") {
+		return u.showSnapshotPlan(c, arg, volumes)
+	}
+
 	s, err := api.SaveVolumes(c.Context, connect.Write(c), service, names)
 	if err != nil {
 		return err
@@ -108,6 +122,20 @@ func (u commands) volumeSave(c *cli.Context) error {
 		files, bytes := sumOf(&s)
 		u.SayDone("snapshot %s   %s in %s\n", s.ID(), table.Size(bytes), english.Count(files, "file"))
 		u.Say("  %s\n", pauseText(&s))
+		if !s.Live && slices.ContainsFunc(volumes, func(v core.VolumeView) bool { return len(v.Instances) > 0 }) {
+			report.Warn("the instance of %s was replaced", service)
+		}
+		return nil
+	})
+}
+
+func (u commands) showSnapshotPlan(c *cli.Context, of string, volumes []core.VolumeView) error {
+	if len(volumes) == 0 {
+		return core.Errorf(core.CodeNotFound, "%q has no volume that instar can copy", of).
+			WithHint("`instar volume list` lists the volumes")
+	}
+	return u.Show(c, volumes, func() error {
+		u.Say("would take a snapshot of %s\n", english.Count(len(volumes), "volume"))
 		return nil
 	})
 }
@@ -222,6 +250,12 @@ func (u commands) volumeRestore(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
+	report := follow.NewDataReport(u.UI, c, api)
+	from, isSaved := snapshotPlace(c.Context, api, service, snapshot, names)
+	if isSaved { // otherwise the daemon refuses it
+		report.Plan(service, from)
+	}
 	if err := u.Confirm(c, fmt.Sprintf("Put the data of %s back to snapshot %s?", arg, snapshot)); err != nil {
 		return err
 	}
@@ -229,7 +263,33 @@ func (u commands) volumeRestore(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return u.untilRestored(c, api, &r)
+	if err := u.untilRestored(c, api, &r); err != nil {
+		return err
+	}
+	sayRestored(c.Context, api, report, &r)
+	return nil
+}
+
+// snapshotPlace describes some volumes of a volume snapshot; without names, all. It returns false unless that is saved.
+func snapshotPlace(
+	ctx context.Context, api *client.Client, service, snapshot string, names []string,
+) (core.DataPlace, bool) {
+	s, err := api.VolumeSnapshot(ctx, service, snapshot)
+	from := core.DataPlace{Kind: core.DataSnapshot, Name: s.Name, Node: s.Node, Taken: s.Taken, Revision: s.Revision}
+	for _, v := range s.Volumes {
+		if len(names) == 0 || slices.Contains(names, v.Name) {
+			from.Volumes = append(from.Volumes, v.Name)
+		}
+	}
+	return from, err == nil && s.State == core.VolumeSaved
+}
+
+// sayRestored says how a service is after a restore, and which data it has.
+func sayRestored(ctx context.Context, api *client.Client, report *follow.DataReport, r *core.VolumeRestore) {
+	report.Services(r.Service)
+	if from, isSaved := snapshotPlace(ctx, api, r.Service, r.Snapshot, r.Volumes); isSaved {
+		report.Result(r.Service, from)
+	}
 }
 
 // rollbackWithData rolls a service back with its data. It names the snapshot, and fails if the data does not come back.
@@ -248,7 +308,11 @@ func (u commands) rollbackWithData(c *cli.Context, api *client.Client, service s
 	if err := u.rolledBack(c, api, a); err != nil || a.Restore == nil || c.Bool("detach") {
 		return err
 	}
-	return u.awaitRestore(c, api, a.Restore)
+	if err := u.awaitRestore(c, api, a.Restore); err != nil {
+		return err
+	}
+	sayRestored(c.Context, api, follow.NewDataReport(u.UI, c, api), a.Restore)
+	return nil
 }
 
 // awaitRestore waits until a restore is over, and updates r. It returns an error if the restore has failed.
@@ -266,6 +330,9 @@ func (u commands) awaitRestore(c *cli.Context, api *client.Client, r *core.Volum
 		return "data of " + r.Service + ": " + stateText(r.State) + troubleOf(ctx, api, r.Service, r.Volumes[0]), nil
 	}); err != nil {
 		return err
+	}
+	if r.Name != name {
+		return fmt.Errorf("another restore of %s has followed this one, to %s", r.Service, r.Snapshot)
 	}
 	if r.State == core.VolumeFailed {
 		return fmt.Errorf("the data of %s stays as it was: %s", r.Service, r.Failure)

@@ -82,7 +82,8 @@ func (c *Commands) PlanReturn(ctx context.Context, meta core.Meta, to core.Point
 		return core.Return{}, err
 	}
 	applied := core.Applied{Plan: &plan, Warnings: warnOfData(view, set)}
-	return core.Return{Applied: applied, Seq: seq, Newer: newerThan(view, set), Replaced: replaced}, nil
+	_, when, err := c.locate(ctx, to)
+	return core.Return{Applied: applied, Seq: seq, Time: when, Newer: newerThan(view, set), Replaced: replaced}, err
 }
 
 // warnOfData says that the volumes of a set do not return with it.

@@ -57,6 +57,13 @@ func (r *runner) create(ctx context.Context, job *core.BackupJob) (*core.Backup,
 	}
 	job.Result = fmt.Sprintf("backup %s is saved: %.1f MiB, of which %.1f MiB are new", job.Name,
 		float64(backup.Bytes)/(1<<20), float64(min(added+index.Added, backup.Bytes))/(1<<20))
+	replaced := describeReplaced(transfers)
+	job.Result += replaced
+	for _, part := range backup.Parts {
+		for _, warning := range part.Warnings {
+			job.Result += "; warning about " + part.Text() + ": " + warning
+		}
+	}
 	if len(backup.Missing) == 0 {
 		return backup, nil
 	}
@@ -64,7 +71,18 @@ func (r *runner) create(ctx context.Context, job *core.BackupJob) (*core.Backup,
 	for _, gap := range backup.Missing {
 		gaps = append(gaps, gap.What+": "+gap.Reason)
 	}
-	return backup, fmt.Errorf("backup %s is saved, but lacks %s", job.Name, strings.Join(english.Shorten(gaps, 5), "; "))
+	return backup, fmt.Errorf("backup %s is saved, but lacks %s%s",
+		job.Name, strings.Join(english.Shorten(gaps, 5), "; "), replaced)
+}
+
+// describeReplaced names the instances that a backup has replaced, each after a semicolon.
+func describeReplaced(transfers []core.BackupTransfer) (text string) {
+	for _, t := range transfers {
+		if t.Replaces != "" && !t.Taken.IsZero() {
+			text += fmt.Sprintf("; the instance of %s was replaced: %s", t.Service, t.Replaces)
+		}
+	}
+	return text
 }
 
 // confirmParts fails the transfers that have gone into another copy of a directory than that of this node.
@@ -76,6 +94,9 @@ func (r *runner) confirmParts(
 		return nil
 	}
 	catalog, err := backupindex.List(ctx, repo)
+	if errors.Is(err, restic.ErrUnreadable) { // a damaged backup must not prevent new ones
+		err = nil
+	}
 	_, parts := catalog.Snapshots(name)
 	for i, t := range all {
 		if isForeign(t) && !slices.ContainsFunc(parts, func(id string) bool { return strings.HasPrefix(id, t.Snapshot) }) {
@@ -134,7 +155,7 @@ func (r *runner) saveIndex(
 	}
 	saved, err = repository.Backup(ctx, restic.Source{
 		Dir: dir, Paths: []string{backupindex.IndexFile, backupindex.StateFile, backupindex.KeyFile},
-		Host: b.Cluster, Tags: backupindex.Tags(&b.BackupSummary),
+		Host: b.Cluster, Tags: backupindex.IndexTags(b),
 	})
 	if err == nil {
 		r.recent.Store(&recentIndex{address: repository.Address, backup: *b})

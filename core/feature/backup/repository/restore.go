@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/planning"
@@ -35,12 +36,22 @@ func (s *Service) Restore(
 			"does not change", service, backup.Name).WithHint("fetch their files: instar backup files volumes/%s", service)
 	}
 	view.BackupJob = job
-	for i, part := range parts {
+	data := s.Volumes.Data(ctx, job.Service)
+	for i, part := range withoutStranded(s.State.View(), job.Service, parts) {
+		if !want.AcceptOlder {
+			if err := checkNoNewerCopy(s.State.View(), data, &part); err != nil {
+				return view, err
+			}
+		}
+
 		t := core.BackupTransfer{
 			Format: core.Format, Job: job.Name, Number: i + 1, BackupPart: part, State: core.TransferWaiting,
 			IfMissing: want.IfMissing,
 		}
 		t.Service = job.Service
+		if job.Service != service {
+			t.Revision = 0 // it is one of the other service
+		}
 		if err := s.State.Rehearse(func(tx *state.Tx) error { return s.planFetch(tx, &job, &t, want.Node) }); err != nil {
 			return view, err
 		}
@@ -52,6 +63,58 @@ func (s *Service) Restore(
 		return view, checkBegin(s.State.View(), &job)
 	}
 	return s.request(ctx, meta, job, view.Transfers...)
+}
+
+// withoutStranded leaves out the unused volumes on nodes that do not answer, which must not hold back the others.
+func withoutStranded(r state.Reader, service string, parts []core.BackupPart) []core.BackupPart {
+	isWanted := func(name string) bool {
+		vol, _ := state.Volumes.Get(r, core.VolumeID(service, name))
+		isSilent := state.Nodes.Seq(r, vol.Node) != 0 && state.WhyUnavailable(r, vol.Node, core.NodeUnreachable) != ""
+		return !isSilent || state.VolumeView(r, vol).Declared
+	}
+
+	var wanted []core.BackupPart
+	for _, part := range parts {
+		part.Volumes = slices.DeleteFunc(slices.Clone(part.Volumes), func(name string) bool { return !isWanted(name) })
+		if len(part.Volumes) > 0 {
+			wanted = append(wanted, part)
+		}
+	}
+	if len(wanted) == 0 {
+		return parts // their refusal names the node
+	}
+	return wanted
+}
+
+// checkNoNewerCopy refuses a part of a backup if the volumes seem lost, and a copy may have newer data.
+func checkNoNewerCopy(r state.Reader, data core.ServiceData, part *core.BackupPart) error {
+	data = data.Of(part.Volumes...)
+	usable, _ := data.Best() // it is named rather than a copy that does not answer
+	for _, p := range append([]core.DataPlace{usable}, data.Places...) {
+		if p.Kind != core.DataCopy || !p.MayBeNewer(part.Taken) {
+			continue
+		}
+
+		vol, _ := state.Volumes.Get(r, core.VolumeID(data.Service, p.Volumes[0]))
+		isSilent := state.WhyUnavailable(r, vol.Node, core.NodeUnreachable) != ""
+		isDiskInDoubt := p.Command != "" && state.IsAbsent(r, data.Service, nil)
+		if !isSilent && !isDiskInDoubt {
+			continue
+		}
+
+		remedy, has := "start from the copy: `"+p.Command+"`", "has"
+		if p.Command == "" {
+			remedy = "a failover would use the copy, but " + p.Trouble
+		}
+		if p.Taken.IsZero() {
+			has = "may have"
+		}
+		backup := core.DataPlace{Kind: core.DataBackup, Taken: part.Taken}
+		return core.Errorf(core.CodeConflict, "%s %s newer data of %s than %s", p.Text(), has, data.Service, backup.Text()).
+			WithObject(core.KindService, data.Service).
+			WithHint("%s. If you want the older data, repeat this command with -accept-older", remedy)
+	}
+	return nil
 }
 
 // planFetch chooses the volumes and the node of a transfer, and returns why its restore would be refused. tx is not
@@ -70,7 +133,8 @@ func (s *Service) planFetch(tx *state.Tx, job *core.BackupJob, t *core.BackupTra
 	}
 	_, err = s.Volumes.RestoreFetched(tx, core.Meta{}, job.Backup, t)
 	if busy, _ := core.AsError(err); busy != nil && busy.Code == core.CodeUnavailable {
-		if t.IfMissing {
+		// Other work ends by itself, but a failover may wait for an operator.
+		if move, _ := state.VolumeMoveOf(tx, t.Service); t.IfMissing && move.State != core.VolumeFencing {
 			return nil
 		}
 		busy.Code = core.CodeConflict // the operator decides whether to replace the data afterwards
@@ -118,12 +182,15 @@ func chooseNode(r state.Reader, t *core.BackupTransfer, asked string) (string, e
 // restore runs the transfers of a restore.
 func (r *runner) restore(ctx context.Context, job *core.BackupJob) error {
 	transfers, err := r.runTransfers(ctx, job)
+	var restored []string
 	for _, t := range transfers {
 		switch {
 		case t.Failure != "":
 			err = errors.Join(err, fmt.Errorf("%s is not restored: %s", t.Text(), t.Failure))
 		case t.Snapshot != "":
-			job.Result = fmt.Sprintf("%s has the data of backup %s on node %s", job.Service, job.Backup, t.Node)
+			restored = append(restored, t.Text())
+			job.Result = fmt.Sprintf("%s has the data of backup %s on node %s, in %s",
+				job.Service, job.Backup, t.Node, strings.Join(restored, ", "))
 			if restore, _ := state.VolumeRestores.Get(r.State.View(), t.Service); restore.Saved != "" && !t.IfMissing {
 				job.Result += fmt.Sprintf("; to undo that: instar volume restore %s %s", t.Service, restore.Saved)
 			}

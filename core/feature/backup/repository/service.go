@@ -23,6 +23,7 @@ import (
 type Volumes interface {
 	SaveForTransfer(tx *state.Tx, meta core.Meta, t *core.BackupTransfer) (snapshot string, err error)
 	RestoreFetched(tx *state.Tx, meta core.Meta, backup string, t *core.BackupTransfer) (restore string, err error)
+	Data(ctx context.Context, service string) core.ServiceData
 }
 
 // Service has the commands on the repository. All fields are required.

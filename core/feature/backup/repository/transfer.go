@@ -137,6 +137,10 @@ func (s *step) advance(tx *state.Tx) (err error) {
 	case t.IsManaged():
 		next, meta.Reason = core.TransferSaving, "for the backup "+s.job.Name
 		t.Local, err = s.volumes.SaveForTransfer(tx, meta, t)
+		asked, _ := state.VolumeSnapshots.Get(tx, core.VolumeSnapshotID(t.Service, t.Local))
+		if !asked.Live && len(state.Started(state.DataUsers(tx, t.Service, asked.Has))) > 0 {
+			t.Replaces = "its snapshots are taken by a restart"
+		}
 	default:
 		next = core.TransferSending
 	}
@@ -169,7 +173,8 @@ func (s *step) awaitSnapshot(r state.Reader) error {
 	switch {
 	case there && !snapshot.State.Over():
 	case snapshot.State == core.VolumeSaved:
-		t.State, t.Taken = core.TransferSending, snapshot.Taken
+		t.State, t.Taken, t.Revision = core.TransferSending, snapshot.Taken, snapshot.Revision
+		t.Replaces = cmp.Or(snapshot.NotFrozen, t.Replaces)
 		for _, v := range snapshot.Volumes {
 			t.OnDisk += v.Bytes
 		}

@@ -1,0 +1,238 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/instarhq/instar/cmd/instar/internal/connect"
+	"github.com/instarhq/instar/cmd/instar/internal/follow"
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/core/platform/backupindex"
+	"github.com/instarhq/instar/sdk/kit/english"
+)
+
+// wantedVolumes are the managed volumes of a service, as a backup names them.
+type wantedVolumes struct{ inUse, unused []string }
+
+// restoreData restores each service whose data is missing. If one fails, the others still get theirs.
+func (s *site) restoreData(ctx context.Context) (failures error) {
+	err := follow.Until(s.UI, s.c, func(ctx context.Context) (string, error) {
+		jobs, err := connect.All(ctx, s.api.BackupJobs, client.List{})
+		if i := slices.IndexFunc(jobs, func(j core.BackupJobView) bool { return j.IsRunning() }); i >= 0 {
+			return jobs[i].Progress, nil // of an interrupted command
+		}
+		return "", err
+	})
+	if err != nil {
+		return err
+	}
+
+	wanted, err := s.findVolumes(ctx)
+	if err != nil {
+		return err
+	}
+	for _, service := range slices.Sorted(maps.Keys(wanted)) {
+		if err := s.restoreService(ctx, service, wanted[service]); err != nil {
+			failures = errors.Join(failures, fmt.Errorf("%s: %w", service, err))
+		}
+	}
+
+	for _, p := range s.backup.Parts {
+		if p.Source != "" {
+			s.report.Warn("instar does not write to %s; fetch it: instar backup files volumes/%s/%s -from %s -to FILE.tar",
+				p.Source, p.Service, p.Volumes[0], s.backup.Name)
+		}
+	}
+	s.sayOutcome(ctx)
+
+	if failures != nil {
+		return ui.Failed("the cluster is restored, but not all data: %v", failures).
+			WithHint("`instar status` says where other data is. If the cause has passed, repeat the command")
+	}
+	return nil
+}
+
+// findVolumes returns the volumes to restore, by service.
+func (s *site) findVolumes(ctx context.Context) (map[string]wantedVolumes, error) {
+	volumes, err := connect.All(ctx, s.api.Volumes, client.List{})
+	wanted := map[string]wantedVolumes{}
+	for _, view := range volumes {
+		v, what := &view.Volume, "volume "+view.Volume.ID()
+		of := wanted[v.Service]
+		switch {
+		case slices.ContainsFunc(s.backup.Omitted, func(g core.BackupGap) bool { return g.What == what }):
+			s.report.Warn("%s was excluded; `instar status` says how to start without it", what)
+		case v.Source != "":
+		case view.Declared || len(view.Instances)+len(view.SharedWith) > 0:
+			of.inUse = append(of.inUse, what)
+		default:
+			of.unused = append(of.unused, what)
+		}
+		wanted[v.Service] = of
+	}
+	return wanted, err
+}
+
+// restoreService restores the volumes that a service uses from one backup: the newest that has them all. An unused
+// volume does not decide that; it comes from an earlier backup afterwards.
+func (s *site) restoreService(ctx context.Context, service string, wanted wantedVolumes) error {
+	var backups []*core.Backup
+	var saved, missing []string
+	for _, volume := range slices.Concat(wanted.inUse, wanted.unused) {
+		b, err := s.newestWith(ctx, service, volume)
+		switch isInUse := slices.Contains(wanted.inUse, volume); {
+		case isInUse && err != nil:
+			return err
+		case isInUse && b == nil:
+			missing = append(missing, volume)
+		case isInUse:
+			saved = append(saved, volume)
+		case b == nil:
+			s.report.Warn("%s, which is not in use, is not restored: %v", volume, cmp.Or(err, s.errNoBackup("it")))
+		default:
+			backups = append(backups, b)
+		}
+	}
+	slices.SortFunc(backups, func(a, b *core.Backup) int { return b.Time.Compare(a.Time) })
+
+	if len(saved) > 0 {
+		b, err := s.newestWith(ctx, service, saved...)
+		if b == nil {
+			return cmp.Or(err, s.errNoBackup(english.And(saved)+" together"))
+		}
+		backups = slices.Insert(backups, 0, b)
+	}
+
+	// Each restore leaves the volumes alone that an earlier one has filled.
+	for _, b := range slices.Compact(backups) {
+		if err := s.fetchMissing(ctx, service, b); err != nil {
+			return err
+		}
+	}
+	if len(missing) > 0 {
+		return s.errNoBackup(english.And(missing))
+	}
+	return nil
+}
+
+func (s *site) errNoBackup(what string) error {
+	return fmt.Errorf("no backup up to %s has %s", s.backup.Time.Format(time.RFC3339), what)
+}
+
+// newestWith returns the newest backup up to the chosen one that has all of some volumes; nil: there is none.
+func (s *site) newestWith(ctx context.Context, service string, volumes ...string) (*core.Backup, error) {
+	for _, b := range s.catalog.Backups(s.backup.ClusterID) {
+		lacksOne := slices.ContainsFunc(volumes, func(v string) bool { return slices.Contains(b.Lacks, v) })
+		if b.Time.After(s.backup.Time) || !slices.Contains(b.Services, service) || lacksOne {
+			continue
+		}
+
+		if s.indexes[b.Name] == nil {
+			// A name may have opened a catalog with gaps, and only a whole one shows which earlier backup is the newest.
+			whole, err := backupindex.List(ctx, s.repository)
+			if err != nil {
+				return nil, err
+			}
+			if len(whole) != len(s.catalog) {
+				s.catalog = whole
+				return s.newestWith(ctx, service, volumes...)
+			}
+
+			index, err := s.catalog.Read(ctx, s.repository, b.Name)
+			if err != nil {
+				return nil, err
+			}
+			s.indexes[b.Name] = &index
+		}
+		if hasAll(s.indexes[b.Name], volumes) {
+			return s.indexes[b.Name], nil
+		}
+	}
+	return nil, nil
+}
+
+func hasAll(b *core.Backup, volumes []string) bool {
+	var has []string
+	for _, part := range b.Parts {
+		has = append(has, part.Contents()...)
+	}
+	return !slices.ContainsFunc(volumes, func(v string) bool { return !slices.Contains(has, v) })
+}
+
+// fetchMissing restores those volumes of a service from a backup that have no data on this node.
+func (s *site) fetchMissing(ctx context.Context, service string, b *core.Backup) error {
+	how := core.BackupRestoreRequest{From: b.Name, Node: s.node, IfMissing: true, AcceptOlder: s.c.Bool("accept-older")}
+	begun, err := s.api.RestoreFromBackup(ctx, connect.Write(s.c), service, how)
+	if refusal, is := core.AsError(err); is && refusal.Hint != "" {
+		return fmt.Errorf("%w (%s)", err, refusal.Hint)
+	}
+	if err != nil {
+		return err
+	}
+
+	job, err := s.awaitJob(s.c, s.api, begun.Name)
+	if err != nil {
+		return err
+	}
+	if !ui.ForPrograms(s.c) {
+		s.SayDone("%s\n", job.Result)
+	}
+
+	restore, _ := s.api.VolumeRestore(ctx, service) // there is none if the node had all data
+	for _, t := range begun.Transfers {
+		if restore.Fetched == t.Name() {
+			t.Volumes = restore.Volumes
+			s.report.Result(service, placeOf(&t.BackupPart))
+		}
+	}
+	return nil
+}
+
+// sayOutcome names what the restored cluster lacks, and says how its services are.
+func (s *site) sayOutcome(ctx context.Context) {
+	s.sayNewerBackup()
+
+	addresses, err := connect.All(ctx, s.api.Addresses, client.List{})
+	if err != nil {
+		s.report.Warn("the state of the floating addresses is not known: %v", err)
+	}
+	sayPaused(s.report, addresses)
+
+	services, err := connect.All(ctx, s.api.Services, client.List{})
+	if err != nil {
+		s.report.Warn("the state of the services is not known: %v", err)
+	}
+	var names []string
+	for _, v := range services {
+		names = append(names, v.Service.Name)
+
+		// The state is saved after the volumes. Any task in between may have changed them, also without a declared call.
+		if len(s.backup.Services) > 0 {
+			data, _ := s.report.Read(v.Service.Name)
+			s.report.Tasks(data, s.backup.Time)
+		}
+	}
+	s.report.Services(names...)
+}
+
+func (s *site) sayNewerBackup() {
+	if all := s.catalog.Backups(s.backup.ClusterID); len(all) > 0 && all[0].Name != s.backup.Name {
+		s.report.Warn("newer data is in backup %s of %s", all[0].Name, follow.Moment(all[0].Time))
+	}
+}
+
+func sayPaused(report *follow.DataReport, addresses []core.AddressView) {
+	for _, v := range addresses {
+		if a := &v.Address; a.Paused != "" {
+			report.Warn("this cluster does not take address %s (%s): %s. Unless this is a trial, free the IP, then: "+
+				"`instar address resume %[1]s`", a.Name, a.IP, a.Paused)
+		}
+	}
+}

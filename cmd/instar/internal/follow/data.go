@@ -1,0 +1,216 @@
+package follow
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/instarhq/instar/cmd/instar/internal/connect"
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/sdk/kit/retry"
+)
+
+// startLimit is how long a restore waits for its services before it says how they are.
+const startLimit = 20 * time.Second
+
+// DataReport tells people what a restore means for the data of services. It prints nothing for programs. What it
+// cannot read it calls unknown, and that never fails the restore.
+type DataReport struct {
+	u      *ui.UI
+	c      *cli.Context
+	api    *client.Client
+	tasks  map[string]bool  // that it has named
+	copies []core.DataPlace // that the plan has found to be newer
+}
+
+// NewDataReport returns the report of one command.
+func NewDataReport(u *ui.UI, c *cli.Context, api *client.Client) *DataReport {
+	return &DataReport{u: u, c: c, api: api, tasks: map[string]bool{}}
+}
+
+// Moment formats the time and the age of data, in the zone of the daemon's messages.
+func Moment(t time.Time) string {
+	return t.UTC().Format("2006-01-02 15:04:05 MST") + " (" + table.Ago(t) + ")"
+}
+
+// Note prints a line.
+func (r *DataReport) Note(format string, args ...any) { r.say(" ", format, args...) }
+
+// Warn prints a line with the mark of a warning.
+func (r *DataReport) Warn(format string, args ...any) { r.say(r.u.Style.Warn("!"), format, args...) }
+
+func (r *DataReport) say(mark, format string, args ...any) {
+	if !ui.ForPrograms(r.c) {
+		r.u.Say("%s %s\n", mark, table.Clean(fmt.Sprintf(format, args...)))
+	}
+}
+
+// Read returns the places of a service's data, or says that they are unknown.
+func (r *DataReport) Read(service string) (core.ServiceData, bool) {
+	data, err := r.api.ServiceData(r.c.Context, service)
+	if err != nil {
+		r.Warn("where other data of %s is, is not known: %v", service, err)
+	}
+	return data, err == nil
+}
+
+// Plan says how old the data is that a service would get, and where newer data is.
+func (r *DataReport) Plan(service string, from core.DataPlace) {
+	r.Note("%s gets the data of %s", volumesText(service, &from), Moment(from.Taken))
+	data, _ := r.Read(service)
+	for _, p := range newerPlaces(data, &from) {
+		switch {
+		case p.Kind == core.DataCopy && from.Kind == core.DataCopy && p.Node == from.Node:
+		case p.Kind == core.DataVolume && p.Trouble == "":
+			r.Note("what %s has now is kept as a snapshot", p.Text())
+		case p.Kind == core.DataCopy && p.Command+p.Trouble == "": // it has what the volume has
+		case p.Kind == core.DataCopy && from.Kind != core.DataCopy:
+			r.copies = append(r.copies, p)
+			r.Warn("%s %s", newerText(&p), p.Offer())
+		default:
+			p.Command = "" // it may work only after this command
+			r.Warn("%s %s", newerText(&p), p.Offer())
+		}
+	}
+}
+
+// Result says how old the data is that a service has got, where newer data is, and what the data lacks.
+func (r *DataReport) Result(service string, from core.DataPlace) {
+	r.Note("%s has the data of %s", volumesText(service, &from), Moment(from.Taken))
+	data, isKnown := r.Read(service)
+
+	// The volume has the restored data now, and its copies follow it.
+	newer := slices.DeleteFunc(newerPlaces(data, &from), func(p core.DataPlace) bool {
+		return p.Kind == core.DataVolume || p.Kind == core.DataCopy
+	})
+	for _, p := range newer {
+		r.Warn("%s %s", newerText(&p), p.Offer())
+	}
+	for _, p := range r.copies {
+		isListed := slices.ContainsFunc(newer, func(n core.DataPlace) bool {
+			return n.Kind == core.DataSetAside && n.Node == p.Node
+		})
+		if !isListed {
+			r.Warn("%s may have had newer data; `instar volume snapshot list %s` shows what its node sets aside",
+				p.Text(), service)
+		}
+	}
+
+	switch {
+	case data.Restored && from.Kind != core.DataBackup:
+		r.Warn("`instar backup list` may show newer backups")
+	case data.Restored: // it does not know all backups
+	case isKnown && len(newer)+len(r.copies) == 0:
+		r.Note("this cluster knows of no newer data of %s", service)
+	}
+
+	view, _ := r.api.Service(r.c.Context, service, 0) // Services names an error
+	active := view.Service.Active
+	if from.Revision != 0 && active != 0 && from.Revision != active {
+		r.Warn("revision %d wrote this data, and %s has revision %d", from.Revision, service, active)
+	}
+	if from.Revision == active { // as after a rollback: the data has what the tasks of this revision do
+		data.Tasks = slices.DeleteFunc(data.Tasks, func(t core.DataTask) bool { return t.Service == service })
+	}
+	r.Tasks(data, from.Taken)
+}
+
+// volumesText names the only volume of a place, or else its service.
+func volumesText(service string, p *core.DataPlace) string {
+	if len(p.Volumes) == 1 {
+		return core.VolumeID(service, p.Volumes[0])
+	}
+	return service
+}
+
+func newerText(p *core.DataPlace) string {
+	if p.Taken.IsZero() {
+		return "newer data may be in"
+	}
+	return "newer data is in"
+}
+
+// newerPlaces returns the places that may be newer than one. Of each kind and node it returns the newest, but
+// all that was set aside: after two restores, the first has set the newest writes aside.
+func newerPlaces(data core.ServiceData, than *core.DataPlace) (newer []core.DataPlace) {
+	for _, p := range data.Of(than.Volumes...).Places {
+		isNamed := slices.ContainsFunc(newer, func(n core.DataPlace) bool { return n.Kind == p.Kind && n.Node == p.Node })
+		if p.MayBeNewer(than.Taken) && (!isNamed || p.Kind == core.DataSetAside) {
+			newer = append(newer, p)
+		}
+	}
+	return newer
+}
+
+// Tasks names the tasks of rollouts that have run after the moment of some data.
+func (r *DataReport) Tasks(data core.ServiceData, taken time.Time) {
+	for _, t := range data.Tasks {
+		id := core.TaskID(t.Service, t.Name)
+		if !t.LastSuccess.After(taken) || r.tasks[id] {
+			continue
+		}
+
+		r.tasks[id] = true
+		r.Warn("task %s ran after the data was saved. If the data needs its changes, such as a migration: "+
+			"`instar task run %s %s`", id, t.Service, t.Name)
+	}
+}
+
+// Services waits a while for some services to start, and says how each is.
+func (r *DataReport) Services(names ...string) {
+	if ui.ForPrograms(r.c) {
+		return
+	}
+	waiting, cancel := context.WithTimeout(r.c.Context, startLimit)
+	defer cancel()
+	for _, name := range names {
+		r.awaitService(waiting, name)
+	}
+}
+
+func (r *DataReport) awaitService(waiting context.Context, name string) {
+	for {
+		v, err := r.api.Service(r.c.Context, name, 0)
+		switch failing := v.Service.Backoff; {
+		case core.IsNotFound(err):
+			r.Note("service %s does not exist; it finds the data when you apply it", name)
+		case err != nil:
+			r.Warn("the state of service %s is not known: %v", name, err)
+		case v.Service.Count == 0:
+			r.Note("service %s is scaled to 0", name)
+		case v.Healthy >= v.Service.Count:
+			r.Note("service %s is healthy, with revision %d", name, v.Service.Active)
+		case failing != nil && failing.Failures > 1:
+			r.Warn("service %s does not start: %s; see `instar status`", name, failing.Reason)
+		case retry.Pause(waiting, pollInterval) == nil:
+			continue
+		default:
+			r.Warn("service %s is not healthy yet: %s; see `instar status`", name,
+				cmp.Or(v.Waiting, fmt.Sprintf("%d of %d instances are%s", v.Healthy, v.Service.Count, Trouble(&v))))
+		}
+		return
+	}
+}
+
+// Replacements names the services whose instances a snapshot of the selected volumes replaces. It returns the volumes.
+func (r *DataReport) Replacements(what string, selects func(*core.Volume) bool) ([]core.VolumeView, error) {
+	volumes, err := connect.All(r.c.Context, r.api.Volumes, client.List{})
+	volumes = slices.DeleteFunc(volumes, func(v core.VolumeView) bool { return !selects(&v.Volume) })
+
+	named := map[string]bool{}
+	for _, v := range volumes {
+		if service := v.Volume.Service; v.SnapshotReplaces != "" && !named[service] {
+			named[service] = true
+			r.Warn("%s replaces the instance of %s: %s. Requests wait, and what it keeps outside of its volumes is lost",
+				what, service, v.SnapshotReplaces)
+		}
+	}
+	return volumes, err
+}
