@@ -72,7 +72,7 @@ func (r *replicated) rows() string {
 // writeAfterABackup returns the node of the volume, and the rows that it and its copy have.
 func (r *replicated) writeAfterABackup() (home int, rows string) {
 	r.deploy(frequent)
-	r.must("backup", "init", "local:"+filepath.Join(r.dir, "repository"), "-password-file", r.file("a long password"))
+	r.must("backup", "init", filepath.Join(r.dir, "repository"), "-password-file", r.file("a long password"))
 	r.must("backup", "create")
 
 	r.startClerks().judge(time.Now())
