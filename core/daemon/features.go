@@ -17,7 +17,7 @@ import (
 	"github.com/instarhq/instar/core/feature/policies"
 	"github.com/instarhq/instar/core/feature/scaling"
 	"github.com/instarhq/instar/core/feature/volumes"
-	"github.com/instarhq/instar/core/node/backups"
+	"github.com/instarhq/instar/core/node/volumes/backups"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/volumedir"
 )

@@ -6,9 +6,9 @@ import (
 	"net"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/node/fence"
-	"github.com/instarhq/instar/core/node/replica"
-	"github.com/instarhq/instar/core/node/volumecopy"
+	"github.com/instarhq/instar/core/node/volumes/fence"
+	"github.com/instarhq/instar/core/node/volumes/replica"
+	"github.com/instarhq/instar/core/node/volumes/volumecopy"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/guard"
 	"github.com/instarhq/instar/core/platform/mesh"

@@ -16,7 +16,7 @@ import (
 	"github.com/instarhq/instar/core/feature/backup/repository"
 	"github.com/instarhq/instar/core/feature/backup/restore"
 	"github.com/instarhq/instar/core/feature/backup/snapshot"
-	"github.com/instarhq/instar/core/node/backups"
+	"github.com/instarhq/instar/core/node/volumes/backups"
 	"github.com/instarhq/instar/core/platform/bucket"
 	"github.com/instarhq/instar/core/state"
 )

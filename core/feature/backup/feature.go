@@ -20,7 +20,7 @@ import (
 	"github.com/instarhq/instar/core/feature/backup/restore"
 	"github.com/instarhq/instar/core/feature/backup/snapshot"
 	"github.com/instarhq/instar/core/node/artifacts"
-	"github.com/instarhq/instar/core/node/backups"
+	"github.com/instarhq/instar/core/node/volumes/backups"
 	"github.com/instarhq/instar/core/platform/bucket"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/server/route"

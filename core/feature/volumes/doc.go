@@ -6,7 +6,7 @@
 // which the loop reads and deletes. The loop also stops the instances that cannot leave a drained node, usually because
 // of their volumes, if the drain asks for that.
 //
-// The same loop places the continuous copies of volumes (replicas.go), which core/node/replica fills, and starts
+// The same loop places the continuous copies of volumes (replicas.go), which core/node/volumes/replica fills, and starts
 // services from them (failover.go).
 //
 // The rules that keep a service with its data are part of admission (core/deploy/admission_data.go).

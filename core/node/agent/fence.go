@@ -14,7 +14,7 @@ import (
 // guardEvery is how often a worker looks whether its instance needs a guard. That also depends on other services.
 const guardEvery = time.Second
 
-// Fences gives instances the guards that end them before a failover; core/node/fence implements it.
+// Fences gives instances the guards that end them before a failover; core/node/volumes/fence implements it.
 type Fences interface {
 	Confirm(ctx context.Context) error
 	Deadline(service string) (deadline time.Duration, mayRun bool)
@@ -72,7 +72,7 @@ func (w *worker) arm(ctx context.Context) error {
 	return w.agent.cfg.Fences.Arm(ctx, &inst, cgroup, w.deadline)
 }
 
-// keepGuarded follows changes of failover while the instance runs. core/node/fence ends a guard when the store knows
+// keepGuarded follows changes of failover while the instance runs. core/node/volumes/fence ends a guard when the store knows
 // that the instance has none.
 func (w *worker) keepGuarded(ctx context.Context) {
 	inst, fences := w.instance(), w.agent.cfg.Fences

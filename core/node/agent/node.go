@@ -39,7 +39,7 @@ func (a *Agent) publishNode(targets []core.Target) {
 	}
 	write := func(tx *state.Tx) {
 		stored, _ := state.Nodes.Get(tx, node.Name)
-		node.Away = stored.Away // core/node/fence writes it
+		node.Away = stored.Away // core/node/volumes/fence writes it
 		if string(jsonOf(stored)) != string(jsonOf(node)) {
 			state.Nodes.Put(tx, node.Name, node)
 		}

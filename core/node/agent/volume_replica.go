@@ -17,7 +17,7 @@ import (
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
-// Replicas has this node's copies of other nodes' volumes; core/node/replica implements it.
+// Replicas has this node's copies of other nodes' volumes; core/node/volumes/replica implements it.
 type Replicas interface {
 	CatchUp(ctx context.Context, replica *core.VolumeReplica) error
 	Reserve(ctx context.Context, replica *core.VolumeReplica, m *core.VolumeMove) (taken time.Time, err error)

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/node/backups"
+	"github.com/instarhq/instar/core/node/volumes/backups"
 	"github.com/instarhq/instar/core/state"
 )
 

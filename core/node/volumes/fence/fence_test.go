@@ -9,7 +9,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/coretest"
-	"github.com/instarhq/instar/core/node/fence"
+	"github.com/instarhq/instar/core/node/volumes/fence"
 	"github.com/instarhq/instar/core/platform/guard"
 	"github.com/instarhq/instar/core/state"
 )

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/node/volumecopy"
+	"github.com/instarhq/instar/core/node/volumes/volumecopy"
 )
 
 // requestTimeout limits a connect, the wait for a request, and that for the store.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/node/volumecopy"
+	"github.com/instarhq/instar/core/node/volumes/volumecopy"
 	"github.com/instarhq/instar/core/platform/btrfs"
 	"github.com/instarhq/instar/core/platform/transfer"
 	"github.com/instarhq/instar/core/platform/volumedir"
