@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core/node/agent"
+	"github.com/instarhq/instar/core/node/volumes"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/state"
 )
@@ -74,8 +75,8 @@ func (d *Daemon) runAgent(ctx context.Context) error {
 }
 
 // volumesConfig configures the agent's volumes.
-func (d *Daemon) volumesConfig() agent.Volumes {
-	return agent.Volumes{
+func (d *Daemon) volumesConfig() volumes.Config {
+	return volumes.Config{
 		Dir: d.dir.File("volumes"), Allow: d.cfg.Volumes, Reserved: d.cfg.ReservedVolumes, DataDir: d.dir.Path(),
 		Fstab:    "/etc/fstab",
 		Freezes:  d.dir.File(datadir.Freezes),

@@ -11,6 +11,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/node/agent/report"
 	"github.com/instarhq/instar/core/node/output/archive"
+	"github.com/instarhq/instar/core/node/volumes"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 )
@@ -58,7 +59,7 @@ type Config struct {
 	Links  Links // addresses of the links to other services
 	// Scans reports whether a scanner is installed on this node.
 	Scans   func() bool
-	Volumes Volumes
+	Volumes volumes.Config
 	Fences  Fences           // nil: the node is standalone
 	Archive *archive.Archive // keeps the output of instances
 	// Stopped has the ids of the instances that the last shutdown of the machine has stopped.
@@ -86,17 +87,12 @@ type Agent struct {
 
 	smokeSync sync.Mutex // serialises syncSmoke
 
+	volumes  Volumes
 	starting startingWriters
 
 	certificates certificates
 	challenges   challenges
 	blocked      blockedCalls
-
-	volumeSync     sync.Mutex // serialises removeVolumes and moveVolume
-	createSync     sync.Mutex // serialises createVolume
-	marks          marks
-	sourceSync     sync.Mutex                           // serialises the checks of the sources of volumes
-	sourceProblems atomic.Pointer[[]core.VolumeProblem] // nil: not checked yet
 
 	currentSync sync.Mutex
 	currentAt   time.Time // the view was current at this time; guarded by currentSync
@@ -112,8 +108,6 @@ type Agent struct {
 	smokes         map[string]smokeRun // running smoke checks, by CheckID
 	pruneRequests  chan struct{}       // receives a value when artifacts may have become unused
 	destroying     []string            // ids of findings whose instances are being destroyed
-
-	volumeJobs map[string]*volumeJob // by VolumeStatusID
 }
 
 // targetKey identifies a target of this node.
@@ -121,7 +115,7 @@ type targetKey struct{ driver, name string }
 
 // New returns the agent of a node. Call its Run once.
 func New(cfg Config) *Agent {
-	return &Agent{
+	a := &Agent{
 		cfg: cfg, log: cfg.Logger,
 		reporter:       report.New(cfg.State, cfg.Node, cfg.Logger),
 		workers:        map[string]*worker{},
@@ -133,10 +127,13 @@ func New(cfg Config) *Agent {
 		smokes:         map[string]smokeRun{},
 		pruneRequests:  make(chan struct{}, 1),
 		announced:      make(chan struct{}, 1),
-
-		volumeJobs: map[string]*volumeJob{},
-		blocked:    blockedCalls{changed: make(chan struct{}, 1)},
+		blocked:        blockedCalls{changed: make(chan struct{}, 1)},
 	}
+	a.volumes = &volumes.Node{
+		Config: cfg.Volumes, Name: cfg.Node, State: cfg.State, View: a.view, Current: cfg.Current, Go: a.group.Go,
+		Instances: a, Logger: cfg.Logger,
+	}
+	return a
 }
 
 // ErrRestored is returned by Run when the store has been restored from a snapshot: this agent's data is of another
@@ -180,12 +177,8 @@ func (a *Agent) view() *state.View {
 func (a *Agent) manage(ctx context.Context, watch *state.Watch) error {
 	a.group.Go(func() { a.runPrune(ctx) })
 	sourcesChanged := make(chan struct{})
-	if a.cfg.Volumes.hasSources() {
-		a.adoptSources()
-		a.group.Go(func() { a.watchSources(ctx, sourcesChanged) })
-	}
+	a.volumes.Start(ctx, sourcesChanged)
 	a.syncTargets(ctx)
-	a.deletePartialVolumeSnapshots()
 	a.syncAll(ctx)
 	a.startComparing()
 	a.group.Go(func() { a.watchFirewall(ctx) })
@@ -263,10 +256,8 @@ func (a *Agent) syncAll(ctx context.Context) {
 	for name := range state.Services.All(view) {
 		a.syncSmoke(ctx, name)
 	}
-	a.group.Go(a.removeVolumes)
 	a.removeUnusedCertificates(view)
-	a.syncVolumeJobs(ctx)
-	a.group.Go(func() { a.reportLostSnapshots(ctx) })
+	a.volumes.SyncAll(ctx)
 	a.forgetStale(view)
 	a.destroyUnknownInstances(ctx)
 }
@@ -285,14 +276,12 @@ func (a *Agent) syncChanges(ctx context.Context, changes []state.Change) {
 			services[c.Service] = struct{}{}
 		case core.KindCertificate:
 			a.wakeCertificateRoutes(view, c.ID)
-		case core.KindVolume:
-			a.group.Go(a.removeVolumes)
-		case core.KindVolumeSnapshot, core.KindVolumeRestore, core.KindVolumeMove:
-			a.syncVolumeJobs(ctx)
 		case core.KindRecovery, core.KindFinding:
 			a.destroyUnknownInstances(ctx)
 		case core.KindCluster:
 			a.publishDrivers() // the cluster's level decides which attributes are published
+		default:
+			a.volumes.Sync(ctx, c.Kind)
 		}
 	}
 	for name := range services {

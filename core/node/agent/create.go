@@ -147,7 +147,7 @@ func (w *worker) confirmVolumes(ctx context.Context, spec *sdk.InstanceSpec) (re
 	if err != nil {
 		return nil, sdk.NotFound("%w", err)
 	}
-	spec.Volumes, err = w.agent.prepareVolumes(ctx, view, &inst, revision.Spec.Volumes)
+	spec.Volumes, err = w.agent.volumes.Prepare(ctx, view, &inst, revision.Spec.Volumes)
 	if err != nil {
 		return nil, err
 	}
@@ -158,7 +158,7 @@ func (w *worker) confirmVolumes(ctx context.Context, spec *sdk.InstanceSpec) (re
 	}
 	release, err = w.claimVolumes(ctx, view, &revision.Spec)
 	if err == nil {
-		w.makeSubvolumes(ctx, view, &revision.Spec)
+		w.agent.volumes.MakeSubvolumes(ctx, inst.Service, revision.Spec.Volumes, func() bool { return w.isUnstarted(ctx) })
 	}
 	return release, err
 }
@@ -223,7 +223,7 @@ func (w *worker) spec(ctx context.Context) (sdk.InstanceSpec, error) {
 	if err != nil {
 		return sdk.InstanceSpec{}, sdk.NotFound("%w", err)
 	}
-	spec.Volumes, err = w.agent.prepareVolumes(ctx, view, &inst, revision.Spec.Volumes)
+	spec.Volumes, err = w.agent.volumes.Prepare(ctx, view, &inst, revision.Spec.Volumes)
 	return spec, err
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/node/volumes"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
@@ -57,7 +58,7 @@ func (w *worker) guardCreated(ctx context.Context) bool {
 	if w.deadline != 0 {     // without a quorum, the deadline from before Create counts
 		err = w.arm(ctx)
 	}
-	if err != nil && !errors.Is(err, errUnsettled) {
+	if err != nil && !errors.Is(err, volumes.ErrUnsettled) {
 		w.log.Warn("the instance has no guard, so a failover needs an operator", "error", err)
 	}
 	return err == nil

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/node/agent"
+	"github.com/instarhq/instar/core/node/volumes"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -18,7 +18,7 @@ func TestInstanceThatCannotBeFrozen(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n := makeNode(t)
-			n.bubble, n.volumes = true, agent.Volumes{Dir: t.TempDir(), Unpacker: unpacking("")}
+			n.bubble, n.volumes = true, volumes.Config{Dir: t.TempDir(), Unpacker: unpacking("")}
 			n.start()
 			inst := instance("web-a")
 			rev := revision(func(s *core.Spec) { s.Volumes = []core.VolumeSpec{{Name: "data", Path: "data", SnapshotBy: by}} })

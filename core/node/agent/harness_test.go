@@ -16,6 +16,7 @@ import (
 	"github.com/instarhq/instar/core/coretest"
 	"github.com/instarhq/instar/core/node/agent"
 	"github.com/instarhq/instar/core/node/output/archive"
+	"github.com/instarhq/instar/core/node/volumes"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/sdktest"
@@ -36,7 +37,7 @@ type node struct {
 	quiet   bool // log nothing
 
 	certificates agent.Certificates
-	volumes      agent.Volumes
+	volumes      volumes.Config
 
 	stop func()
 }
@@ -79,7 +80,7 @@ func (n *node) start() {
 	}
 	config := newConfig("n1", n.state, n.host, hclog.New(&hclog.LoggerOptions{Level: level, Output: n.t.Output()}))
 	config.Volumes = n.volumes
-	config.Volumes.Unpacker = cmp.Or(n.volumes.Unpacker, agent.Unpacker(unpacking("")))
+	config.Volumes.Unpacker = cmp.Or(n.volumes.Unpacker, volumes.Unpacker(unpacking("")))
 	if n.certificates.Dir != "" {
 		config.Certificates = n.certificates
 	}
@@ -388,7 +389,7 @@ func newConfig(name string, st *state.State, host agent.Host, log hclog.Logger) 
 		Leases: alone{}, Links: alone{}, Logger: log,
 		Archive:      archive.New(archive.Config{Limits: archive.Limits{Disabled: true}, Logger: log}),
 		Certificates: agent.Certificates{Get: noCertificate},
-		Volumes:      agent.Volumes{Unpacker: unpacking("")},
+		Volumes:      volumes.Config{Unpacker: unpacking("")},
 		Current:      func(context.Context) error { return nil },
 		Secrets:      func(context.Context, string) (map[string][]byte, error) { return nil, errNotKept },
 		Scans:        func() bool { return false },

@@ -23,7 +23,7 @@ func (a *Agent) publishNode(targets []core.Target) {
 		Format: core.Format, Name: a.cfg.Node, Version: a.cfg.Version,
 		Labels: maps.Clone(a.cfg.Labels), Targets: keepReasons(before.Targets, a.blocked.addTo(targets)),
 		Started: a.started, Key: a.cfg.Key, Subnets: a.subnets(),
-		API: a.cfg.API, Level: a.cfg.Level, Scans: a.cfg.Scans(), VolumeProblems: a.volumeProblems(),
+		API: a.cfg.API, Level: a.cfg.Level, Scans: a.cfg.Scans(), VolumeProblems: a.volumes.Problems(),
 	}
 	node.Transfers = a.cfg.Volumes.Copier != nil && transfer.Check() == nil
 	program := restic.Installed(context.Background())

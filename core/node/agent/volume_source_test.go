@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/node/agent"
+	"github.com/instarhq/instar/core/node/volumes"
 	"github.com/instarhq/instar/core/platform/volumedir"
 	"github.com/instarhq/instar/core/state"
 )
@@ -20,11 +20,11 @@ type sourceNode struct {
 	srv string
 }
 
-func newSourceNode(t *testing.T, change func(v *agent.Volumes, srv string)) *sourceNode {
+func newSourceNode(t *testing.T, change func(v *volumes.Config, srv string)) *sourceNode {
 	n := &sourceNode{node: makeNode(t), srv: t.TempDir()}
 	n.check(os.Mkdir(filepath.Join(n.srv, "web"), 0o700))
 	n.check(os.Mkdir(filepath.Join(n.srv, "money"), 0o700))
-	n.bubble, n.volumes = true, agent.Volumes{Dir: filepath.Join(t.TempDir(), "volumes"), Allow: []string{n.srv}}
+	n.bubble, n.volumes = true, volumes.Config{Dir: filepath.Join(t.TempDir(), "volumes"), Allow: []string{n.srv}}
 	change(&n.volumes, n.srv)
 	n.start()
 	return n
@@ -63,7 +63,7 @@ func (n *sourceNode) wantProblem(want string) {
 
 func TestReservedSourcesAreForTheirServices(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newSourceNode(t, func(v *agent.Volumes, srv string) {
+		n := newSourceNode(t, func(v *volumes.Config, srv string) {
 			v.Reserved = map[string][]string{filepath.Join(srv, "money"): {"money"}, filepath.Join(srv, "web"): {"we*"}}
 		})
 		n.check(os.Symlink("money", filepath.Join(n.srv, "link")))
@@ -77,7 +77,7 @@ func TestReservedSourcesAreForTheirServices(t *testing.T) {
 // A changed file system is reported while the instance runs, and the next one waits until an operator accepts it.
 func TestChangedFileSystemIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newSourceNode(t, func(*agent.Volumes, string) {})
+		n := newSourceNode(t, func(*volumes.Config, string) {})
 		n.run("web-1", "web", "")
 		n.wantProblem("")
 		dir := volumedir.Dir(n.volumes.Dir)
@@ -100,7 +100,7 @@ func TestChangedFileSystemIsReported(t *testing.T) {
 func TestFirstUseWaitsForAMountPointOfFstab(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fstab := filepath.Join(t.TempDir(), "fstab")
-		n := newSourceNode(t, func(v *agent.Volumes, _ string) { v.Fstab = fstab })
+		n := newSourceNode(t, func(v *volumes.Config, _ string) { v.Fstab = fstab })
 		table := "# disks\n/dev/a / ext4 defaults 0 1\n/dev/b " + n.srv + "/money xfs nofail 0 2\n/dev/c " + n.srv +
 			"/web xfs noauto 0 0\n"
 		n.check(os.WriteFile(fstab, []byte(table), 0o600))
@@ -112,7 +112,7 @@ func TestFirstUseWaitsForAMountPointOfFstab(t *testing.T) {
 // An instance that an earlier version has started with files of instard can be replaced, and the node reports it.
 func TestSourceThatRunsAlreadyStaysAllowed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newSourceNode(t, func(*agent.Volumes, string) {})
+		n := newSourceNode(t, func(*volumes.Config, string) {})
 		n.run("web-1", "web", "")
 		n.stop()
 		n.check(os.RemoveAll(n.volumes.Dir + ".created"))

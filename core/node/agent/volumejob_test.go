@@ -8,7 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/instarhq/instar/core/node/agent"
+	"github.com/instarhq/instar/core/node/volumes"
 )
 
 // unpacking is an Unpacker that writes the snapshot with this name.
@@ -21,7 +21,7 @@ func (unpacking) AwaitVolumes(context.Context, string, string) error { return ni
 func TestStartKeepsOnlyThePartialSnapshotThatIsBeingUnpacked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := makeNode(t)
-		n.bubble, n.volumes = true, agent.Volumes{Dir: t.TempDir(), Unpacker: unpacking("restored")}
+		n.bubble, n.volumes = true, volumes.Config{Dir: t.TempDir(), Unpacker: unpacking("restored")}
 		snapshots := filepath.Join(n.volumes.Dir, ".snapshots", "db")
 		for _, name := range []string{".restored", ".crashed"} {
 			if err := os.MkdirAll(filepath.Join(snapshots, name), 0o700); err != nil {

@@ -165,9 +165,9 @@ func (w *worker) claimVolumes(ctx context.Context, view *state.View, spec *core.
 	return func() { a.starting.remove(w.id) }, nil
 }
 
-// checkUnknownWriters returns an error if an instance that the store does not have writes to volumes of a service. The
+// CheckUnknownWriters returns an error if an instance that the store does not have writes to volumes of a service. The
 // leader cannot stop it for a snapshot or a restore.
-func (a *Agent) checkUnknownWriters(ctx context.Context, service string, names ...string) error {
+func (a *Agent) CheckUnknownWriters(ctx context.Context, service string, names ...string) error {
 	declared := make([]core.VolumeSpec, len(names))
 	for i, name := range names {
 		declared[i].Name = name

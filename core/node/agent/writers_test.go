@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/node/agent"
+	"github.com/instarhq/instar/core/node/volumes"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 )
@@ -16,7 +16,7 @@ import (
 // nodeWithDisk returns a node, and a function that declares a volume on a directory of it.
 func nodeWithDisk(t *testing.T) (*node, func(shared bool) func(*core.Spec)) {
 	n, disk := makeNode(t), t.TempDir()
-	n.bubble, n.volumes = true, agent.Volumes{Dir: filepath.Join(t.TempDir(), "volumes"), Allow: []string{disk}}
+	n.bubble, n.volumes = true, volumes.Config{Dir: filepath.Join(t.TempDir(), "volumes"), Allow: []string{disk}}
 	n.start()
 	return n, func(shared bool) func(*core.Spec) {
 		return func(s *core.Spec) {

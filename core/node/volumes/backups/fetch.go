@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/node/volumes/jobs"
 	"github.com/instarhq/instar/core/platform/restic"
 	"github.com/instarhq/instar/core/platform/volumedir"
 	"github.com/instarhq/instar/core/state"
@@ -55,7 +56,7 @@ func (w *Worker) hasData(service, name string) bool {
 // removeFetched deletes the fetched data that no transfer and no restore needs.
 func (w *Worker) removeFetched(ctx context.Context, view func() *state.View) {
 	all := w.Volumes.AllFetched()
-	if len(all) == 0 || persist(ctx, w.CatchUp) != nil {
+	if len(all) == 0 || jobs.Persist(ctx, w.CatchUp) != nil {
 		return
 	}
 	v, needed := view(), map[string]bool{}

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/node/volumes/jobs"
 	"github.com/instarhq/instar/core/platform/backupindex"
 	"github.com/instarhq/instar/core/platform/restic"
 	"github.com/instarhq/instar/core/platform/volumedir"
@@ -57,36 +58,29 @@ func (w *Worker) run(ctx context.Context, view func() *state.View) error {
 	defer watch.Stop()
 	var group sync.WaitGroup
 	defer group.Wait()
-	running, ended := map[string]context.CancelFunc{}, make(chan string)
+
+	ended := make(chan struct{})
+	runner := &jobs.Runner{State: w.State, View: view, Current: w.CatchUp, Meta: w.meta(), Go: group.Go, Logger: w.Logger}
+	runner.Ended = func() {
+		select {
+		case ended <- struct{}{}:
+		case <-ctx.Done():
+		}
+	}
+
 	for {
-		for id, cancel := range running {
-			if !isRequested(view(), id) {
-				cancel()
-			}
-		}
 		for id, t := range state.BackupTransfers.By(view(), state.ByNode, w.Node) {
-			if running[id] != nil || !isRequested(view(), id) {
-				continue
-			}
-			work, cancel := context.WithCancel(ctx)
-			running[id] = cancel
-			group.Go(func() {
-				defer cancel()
-				w.transfer(work, &t)
-				select {
-				case ended <- id:
-				case <-ctx.Done():
-				}
-			})
+			isWanted := func(r state.Reader) bool { return isRequested(r, id) }
+			runner.Start(ctx, id, isWanted, func(ctx context.Context) jobs.Report { return w.transfer(ctx, &t) })
 		}
-		if len(running) == 0 {
+		if runner.CancelObsolete() == 0 {
 			w.removeFetched(ctx, view)
 		}
+
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case id := <-ended:
-			delete(running, id)
+		case <-ended:
 		case <-watch.Changed():
 			watch.Take()
 		}
@@ -100,15 +94,10 @@ func isRequested(r state.Reader, id string) bool {
 	return (t.State == core.TransferSending || t.State == core.TransferFetching) && !status.IsFinal()
 }
 
-// transfer does a transfer, and reports its result. It needs a current view first: a fetch that was reported before a
-// restart must not run again, because a restore may use its data.
-func (w *Worker) transfer(ctx context.Context, t *core.BackupTransfer) {
-	if persist(ctx, w.CatchUp) != nil || !isRequested(w.State.View(), t.ID()) {
-		return
-	}
+func (w *Worker) transfer(ctx context.Context, t *core.BackupTransfer) jobs.Report {
 	var repository *restic.Repository
 	var failure error
-	err := persist(ctx, func(ctx context.Context) error {
+	err := jobs.Persist(ctx, func(ctx context.Context) error {
 		repository, _, failure = w.Open(ctx)
 		if core.Retryable(failure) {
 			return failure
@@ -127,7 +116,8 @@ func (w *Worker) transfer(ctx context.Context, t *core.BackupTransfer) {
 	if failure != nil {
 		status = core.BackupStatus{Failure: "node " + w.Node + ": " + Describe(failure)}
 	}
-	_ = persist(ctx, func(ctx context.Context) error { return w.report(ctx, t, status) }) // only ctx ends it
+	status.Format = core.Format
+	return func(tx *state.Tx) { state.BackupStatuses.Put(tx, t.ID(), status) }
 }
 
 // Describe returns the message of an error with its remedy, for a stored failure.
@@ -138,19 +128,13 @@ func Describe(err error) string {
 	return err.Error()
 }
 
-// persist repeats a call until it succeeds or ctx ends.
-func persist(ctx context.Context, call func(context.Context) error) error {
-	pause := retry.Backoff{First: 200 * time.Millisecond, Most: 10 * time.Second}
-	for ctx.Err() == nil && call(ctx) != nil {
-		_ = pause.Wait(ctx) // the error is that of ctx
-	}
-	return ctx.Err()
+func (w *Worker) meta() core.Meta {
+	return core.Meta{Principal: "agent:" + w.Node, Verb: string(core.VerbBackupReport), Origin: w.Node}
 }
 
 func (w *Worker) report(ctx context.Context, t *core.BackupTransfer, status core.BackupStatus) error {
 	status.Format = core.Format
-	meta := core.Meta{Principal: "agent:" + w.Node, Verb: string(core.VerbBackupReport), Origin: w.Node}
-	_, err := w.State.Update(ctx, meta, func(tx *state.Tx) error {
+	_, err := w.State.Update(ctx, w.meta(), func(tx *state.Tx) error {
 		if isRequested(tx, t.ID()) {
 			state.BackupStatuses.Put(tx, t.ID(), status)
 		}

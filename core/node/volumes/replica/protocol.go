@@ -1,10 +1,7 @@
 package replica
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"net"
 	"slices"
 	"time"
@@ -12,7 +9,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/node/volumes/volumecopy"
+	"github.com/instarhq/instar/core/node/volumes/message"
 )
 
 // requestTimeout limits a connect, the wait for a request, and that for the store.
@@ -66,18 +63,8 @@ func (n *Node) open(ctx context.Context, node string, asked *request) (conn net.
 		return nil, got, err
 	}
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
-	err = volumecopy.Write(conn, asked)
-	if err == nil {
-		got, err = volumecopy.Read[answer](conn)
-	}
-	if err == nil && got.Refusal != "" {
-		err = errors.New(got.Refusal)
-	}
-	if err != nil {
-		_ = conn.Close()
-		return conn, got, fmt.Errorf("node %s: %w", node, cmp.Or(ctx.Err(), err))
-	}
-	return conn, got, nil
+	got, err = message.Ask[answer](ctx, conn, node, asked)
+	return conn, got, err
 }
 
 // ask is open for a request that needs only its answer.

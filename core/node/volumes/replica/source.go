@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/node/volumes/volumecopy"
+	"github.com/instarhq/instar/core/node/volumes/message"
 	"github.com/instarhq/instar/core/platform/btrfs"
 	"github.com/instarhq/instar/core/platform/transfer"
 	"github.com/instarhq/instar/core/platform/volumedir"
@@ -68,31 +68,29 @@ func (n *Node) sourceOf(service string) *source {
 
 // Serve answers one connection of a member. The peer gets only the data of which the store says that it holds a copy.
 func (n *Node) Serve(ctx context.Context, conn net.Conn, peer string) error {
-	_ = conn.SetReadDeadline(time.Now().Add(requestTimeout)) // on a closed connection, the read fails
-	asked, err := volumecopy.Read[request](conn)
+	asked, err := message.Receive[request](conn, requestTimeout)
 	if err != nil {
 		return err
 	}
-	_ = conn.SetReadDeadline(time.Time{})
 	if asked.Ask == askAge {
 		got := answer{Refusal: "it does not keep the copy at this moment"}
 		h := n.holderOf(asked.Service)
 		if h != nil {
 			got = answer{View: h.describe()}
 		}
-		return volumecopy.Write(conn, got)
+		return message.Write(conn, got)
 	}
 	if asked.Ask == askIdentity && len(asked.Volumes) == 1 {
-		return volumecopy.Write(conn, n.answerIdentity(asked.Volumes[0]))
+		return message.Write(conn, n.answerIdentity(asked.Volumes[0]))
 	}
 
 	began := time.Now()
 	replica, _ := state.VolumeReplicas.Get(n.cfg.State.View(), core.VolumeReplicaID(asked.Service, peer))
 	c, err := n.findCapture(ctx, &replica, &asked)
 	if err != nil {
-		return volumecopy.Write(conn, answer{Refusal: fmt.Sprintf("%.1000s", err)}) // the holder reports it
+		return message.Write(conn, answer{Refusal: fmt.Sprintf("%.1000s", err)}) // the holder reports it
 	}
-	err = volumecopy.Write(conn, answer{
+	err = message.Write(conn, answer{
 		Method: c.method, After: c.taken.Sub(began), Bytes: c.bytes, Identities: c.identities,
 	})
 	if err != nil || asked.Ask != askData {

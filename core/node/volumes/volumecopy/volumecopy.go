@@ -5,12 +5,8 @@ package volumecopy
 
 import (
 	"context"
-	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"math"
 	"net"
 	"slices"
 	"sync"
@@ -18,6 +14,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/instarhq/instar/core/node/volumes/message"
 	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/core/platform/transfer"
 	"github.com/instarhq/instar/core/platform/volumedir"
@@ -90,7 +87,7 @@ func (x *Exchange) DialReplicas(ctx context.Context, node string) (net.Conn, err
 	if err != nil {
 		return nil, err
 	}
-	if err := Write(conn, request{Replica: true}); err != nil {
+	if err := message.Write(conn, request{Replica: true}); err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
 	return conn, nil
@@ -101,19 +98,8 @@ func (x *Exchange) open(ctx context.Context, asked request) (conn net.Conn, got 
 	if err != nil {
 		return nil, got, err
 	}
-	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })()
-	err = Write(conn, asked)
-	if err == nil {
-		got, err = Read[answer](conn)
-	}
-	if err == nil && got.Refusal != "" {
-		err = errors.New(got.Refusal)
-	}
-	if err != nil {
-		_ = conn.Close()
-		return conn, got, fmt.Errorf("node %s: %w", asked.Node, err)
-	}
-	return conn, got, nil
+	got, err = message.Ask[answer](ctx, conn, asked.Node, asked)
+	return conn, got, err
 }
 
 // Run answers other nodes until ctx ends.
@@ -140,17 +126,15 @@ func (x *Exchange) Run(ctx context.Context) error {
 func (x *Exchange) send(ctx context.Context, conn *mesh.Conn) error {
 	limited, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	_ = conn.SetReadDeadline(time.Now().Add(requestTimeout)) // on a closed connection, the read fails
-	asked, err := Read[request](conn)
+	asked, err := message.Receive[request](conn, requestTimeout)
 	if err != nil {
 		return err
 	}
-	_ = conn.SetReadDeadline(time.Time{})
 	if asked.Replica {
 		return x.Replicas(ctx, conn, conn.Peer.Node)
 	}
 	if asked.Plan != nil {
-		return Write(conn, x.answerPlan(asked.Plan))
+		return message.Write(conn, x.answerPlan(asked.Plan))
 	}
 	var dir string
 	var got answer
@@ -163,7 +147,7 @@ func (x *Exchange) send(ctx context.Context, conn *mesh.Conn) error {
 	if err != nil {
 		got.Refusal = err.Error()
 	}
-	if err := errors.Join(err, Write(conn, got)); err != nil || asked.Measure {
+	if err := errors.Join(err, message.Write(conn, got)); err != nil || asked.Measure {
 		return err
 	}
 	return transfer.Serve(ctx, conn, dir)
@@ -184,28 +168,4 @@ func (x *Exchange) find(r state.Reader, peer string, s *Source) (string, error) 
 		return volumedir.Existing(x.Dir.InSnapshot(restore.SnapshotService(), restore.Snapshot, s.Volume))
 	}
 	return "", fmt.Errorf("no move or restore gives that volume to node %s", peer)
-}
-
-// Write sends a message in JSON after its length, so that Read takes no byte of what follows.
-func Write[T any](w io.Writer, message T) error {
-	data, err := json.Marshal(message)
-	if err != nil || len(data) > math.MaxUint16 {
-		return errors.Join(err, errors.New("the message cannot be encoded"))
-	}
-	_, err = w.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(data))), data...)) //nolint:gosec // checked
-	return err
-}
-
-// Read reads what Write has sent.
-func Read[T any](r io.Reader) (message T, err error) {
-	var size uint16
-	if err := binary.Read(r, binary.BigEndian, &size); err != nil {
-		return message, err
-	}
-	data := make([]byte, size)
-	if _, err := io.ReadFull(r, data); err != nil {
-		return message, err
-	}
-	err = json.Unmarshal(data, &message)
-	return message, err
 }

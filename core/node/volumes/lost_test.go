@@ -1,4 +1,4 @@
-package agent
+package volumes
 
 import (
 	"os"
@@ -19,7 +19,7 @@ func TestVolumeIsNotLostWhileItIsCreated(t *testing.T) {
 	const rounds, others = 30, 8
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(others + 1)) // so that the kernel interrupts checks half-way
 	root := volumedir.Dir(filepath.Join(t.TempDir(), "volumes"))
-	a := &Agent{cfg: Config{Node: "n1", Volumes: Volumes{Dir: string(root)}}}
+	x := &Node{Name: "n1", Config: Config{Dir: string(root)}}
 	view := state.New(coretest.NewStore()).View()
 	check := func(err error) {
 		t.Helper()
@@ -40,19 +40,19 @@ func TestVolumeIsNotLostWhileItIsCreated(t *testing.T) {
 				started.Done()
 				var err error
 				for err == nil && !created.Load() {
-					err = a.checkVolumeData(t.Context(), view, vol)
+					err = x.checkVolumeData(t.Context(), view, vol)
 				}
 				check(err)
 			})
 		}
 		started.Wait()
-		check(a.createVolume(t.Context(), dir, true, false))
+		check(x.createVolume(t.Context(), dir, true, false))
 		check(root.MarkCreated(vol))
 		created.Store(true)
 		checks.Wait()
 
 		check(os.Remove(dir))
-		if a.checkVolumeData(t.Context(), view, vol) == nil {
+		if x.checkVolumeData(t.Context(), view, vol) == nil {
 			t.Error("the loss of the directory is not reported")
 		}
 	}

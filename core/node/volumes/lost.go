@@ -1,4 +1,4 @@
-package agent
+package volumes
 
 import (
 	"context"
@@ -16,10 +16,10 @@ import (
 
 // checkVolumeData returns an error if the data of a volume is lost: its directory is missing, and the volume is not
 // new. A database would start with an empty directory, and accept writes as if nothing had happened.
-func (a *Agent) checkVolumeData(ctx context.Context, view *state.View, vol *core.Volume) error {
-	dir := volumedir.Dir(a.cfg.Volumes.Dir)
+func (n *Node) checkVolumeData(ctx context.Context, view *state.View, vol *core.Volume) error {
+	dir := volumedir.Dir(n.Dir)
 	path := dir.Volume(vol.Service, vol.Name, vol.Number)
-	if err := a.moveVolume(view, vol); err != nil {
+	if err := n.moveVolume(view, vol); err != nil {
 		return sdk.NotFound("%w", err)
 	}
 	// Another instance may create the directory meanwhile, and then its marker. So they are read in the reverse order.
@@ -28,7 +28,7 @@ func (a *Agent) checkVolumeData(ctx context.Context, view *state.View, vol *core
 		return err
 	}
 	if !wasCreated && !vol.Restored && vol.Former == nil {
-		if older, err := a.isOlderThanNode(ctx, view, vol); err != nil || !older {
+		if older, err := n.isOlderThanNode(ctx, view, vol); err != nil || !older {
 			return err
 		}
 	}
@@ -40,16 +40,16 @@ func (a *Agent) checkVolumeData(ctx context.Context, view *state.View, vol *core
 	if hasCopies && g.HasWholeCopy(view) { // an empty directory would empty the copies, too
 		return sdk.NotFound("its data is missing: node %s has no directory %s. Mount its disk, or start from a copy with "+
 			"`instar volume failover %s`, which works once the copies are %s behind",
-			a.cfg.Node, path, vol.Service, g.MaxLoss)
+			n.Name, path, vol.Service, g.MaxLoss)
 	}
 	return sdk.NotFound("its data is missing: node %s has no directory %s. %s. To start without data, create the "+
-		"directory", a.cfg.Node, path, remedy)
+		"directory", n.Name, path, remedy)
 }
 
 // isOlderThanNode reports whether a volume was created before this node joined, or before the cluster was restored.
 // Then another machine with the same name may have had it.
-func (a *Agent) isOlderThanNode(ctx context.Context, view *state.View, vol *core.Volume) (bool, error) {
-	if member, _ := state.Members.Get(view, a.cfg.Node); vol.Created.Before(member.Joined) {
+func (n *Node) isOlderThanNode(ctx context.Context, view *state.View, vol *core.Volume) (bool, error) {
+	if member, _ := state.Members.Get(view, n.Name); vol.Created.Before(member.Joined) {
 		return true, nil
 	}
 	var restored uint64
@@ -61,7 +61,7 @@ func (a *Agent) isOlderThanNode(ctx context.Context, view *state.View, vol *core
 	if restored == 0 {
 		return false, nil
 	}
-	record, err := a.cfg.State.Record(ctx, restored)
+	record, err := n.State.Record(ctx, restored)
 	if err != nil {
 		return false, sdk.Unavailable(0, "read the time of the restore: %w", err)
 	}
@@ -70,13 +70,13 @@ func (a *Agent) isOlderThanNode(ctx context.Context, view *state.View, vol *core
 
 // checkVolumeSnapshotData returns an error if a snapshot would be empty because data is lost. It would replace good
 // snapshots. The snapshot before a restore may be empty.
-func (a *Agent) checkVolumeSnapshotData(ctx context.Context, s *core.VolumeSnapshot) error {
-	view := a.view()
+func (n *Node) checkVolumeSnapshotData(ctx context.Context, s *core.VolumeSnapshot) error {
+	view := n.View()
 	for _, v := range s.Volumes {
 		vol, _ := state.Volumes.Get(view, core.VolumeID(s.Service, v.Name))
-		err := a.moveVolume(view, &vol)
+		err := n.moveVolume(view, &vol)
 		if err == nil && !s.PrecedesRestore() {
-			err = a.checkVolumeData(ctx, view, &vol)
+			err = n.checkVolumeData(ctx, view, &vol)
 		}
 		if err != nil {
 			return fmt.Errorf("volume %s: %w", v.Name, err)
@@ -87,26 +87,26 @@ func (a *Agent) checkVolumeSnapshotData(ctx context.Context, s *core.VolumeSnaps
 
 // reportLostSnapshots reports the saved snapshots of volumes whose data is not on this node, for example after a
 // restore of the cluster. It withdraws a report when the data is back.
-func (a *Agent) reportLostSnapshots(ctx context.Context) {
-	dir, view := volumedir.Dir(a.cfg.Volumes.Dir), a.view()
+func (n *Node) reportLostSnapshots(ctx context.Context) {
+	dir, view := volumedir.Dir(n.Dir), n.View()
 	if dir == "" {
 		return
 	}
-	for id, s := range state.VolumeSnapshots.By(view, state.ByNode, a.cfg.Node) {
+	for id, s := range state.VolumeSnapshots.By(view, state.ByNode, n.Name) {
 		if s.State != core.VolumeSaved {
 			continue
 		}
-		lost := !a.cfg.Volumes.Unpacker.IsUnpacking(s.Service, s.Name) && dir.CheckSnapshot(s.Service, s.Name) != nil
+		lost := !n.Unpacker.IsUnpacking(s.Service, s.Name) && dir.CheckSnapshot(s.Service, s.Name) != nil
 		if lost == (state.WithLoss(view, s).State == core.VolumeLost) {
 			continue
 		}
-		_, err := a.cfg.State.Update(ctx, a.reportMeta(), func(tx *state.Tx) error {
-			switch status := core.VolumeStatusID(a.cfg.Node, s.Service, s.Name); {
+		_, err := n.State.Update(ctx, n.reportMeta(), func(tx *state.Tx) error {
+			switch status := core.VolumeStatusID(n.Name, s.Service, s.Name); {
 			case state.VolumeSnapshots.Seq(tx, id) != state.VolumeSnapshots.Seq(view, id):
 			case lost:
 				state.VolumeStatuses.Put(tx, status, core.VolumeStatus{
-					Format: core.Format, Node: a.cfg.Node, Service: s.Service, Job: s.Name, State: core.VolumeLost,
-					Failure: "its data is not on node " + a.cfg.Node + " any more", At: time.Now().UTC().Round(0),
+					Format: core.Format, Node: n.Name, Service: s.Service, Job: s.Name, State: core.VolumeLost,
+					Failure: "its data is not on node " + n.Name + " any more", At: time.Now().UTC().Round(0),
 				})
 			default:
 				state.VolumeStatuses.Delete(tx, status)
@@ -114,7 +114,7 @@ func (a *Agent) reportLostSnapshots(ctx context.Context) {
 			return nil
 		})
 		if err != nil {
-			a.log.Debug("cannot report whether a snapshot of volumes has its data", "snapshot", id, "error", err)
+			n.Logger.Debug("cannot report whether a snapshot of volumes has its data", "snapshot", id, "error", err)
 			return
 		}
 	}

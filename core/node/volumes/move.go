@@ -1,4 +1,4 @@
-package agent
+package volumes
 
 import (
 	"context"
@@ -56,24 +56,24 @@ func (m *marks) put(in volumedir.Incoming, mark volumedir.Mark) {
 }
 
 // moveStep returns the work of the target for the current state of a move; nil: none.
-func (a *Agent) moveStep(dir volumedir.Dir, m *core.VolumeMove) volumeStep {
+func (n *Node) moveStep(dir volumedir.Dir, m *core.VolumeMove) volumeStep {
 	switch m.State {
 	case core.VolumeWaiting:
 		return func(ctx context.Context) (core.VolumeStatus, error) {
-			total, err := a.prepareMove(ctx, dir, m)
+			total, err := n.prepareMove(ctx, dir, m)
 			if err != nil {
 				return core.VolumeStatus{}, err
 			}
 			began := time.Now()
-			err = a.copyAhead(ctx, dir, m, total)
+			err = n.copyAhead(ctx, dir, m, total)
 			if err == nil && time.Since(began) > longCopy {
-				err = a.pullVolumes(ctx, dir, m, func(int64) {})
+				err = n.pullVolumes(ctx, dir, m, func(int64) {})
 			}
 			return core.VolumeStatus{State: core.VolumeReady, Progress: &core.VolumeProgress{Copied: total, Total: total}}, err
 		}
 	case core.VolumeSending:
 		return func(ctx context.Context) (core.VolumeStatus, error) {
-			return core.VolumeStatus{State: core.VolumeMoved}, a.pullVolumes(ctx, dir, m, func(int64) {})
+			return core.VolumeStatus{State: core.VolumeMoved}, n.pullVolumes(ctx, dir, m, func(int64) {})
 		}
 	}
 	return nil
@@ -84,11 +84,11 @@ func sourceOf(m *core.VolumeMove, v core.VolumeName) volumecopy.Source {
 }
 
 // prepareMove returns the size of the data, or an error if this node has no room for it.
-func (a *Agent) prepareMove(ctx context.Context, dir volumedir.Dir, m *core.VolumeMove) (total int64, err error) {
-	a.removeVolumes() // an earlier move away from this node may have left its directory
+func (n *Node) prepareMove(ctx context.Context, dir volumedir.Dir, m *core.VolumeMove) (total int64, err error) {
+	n.removeVolumes() // an earlier move away from this node may have left its directory
 	needs := volumedir.Needs{}
 	for _, v := range m.Volumes {
-		size, err := a.cfg.Volumes.Copier.Size(ctx, sourceOf(m, v))
+		size, err := n.Copier.Size(ctx, sourceOf(m, v))
 		if err != nil {
 			return 0, err
 		}
@@ -106,7 +106,7 @@ func (a *Agent) prepareMove(ctx context.Context, dir volumedir.Dir, m *core.Volu
 }
 
 // copyAhead makes the first copy, and reports its progress. It ends if another move has replaced this one.
-func (a *Agent) copyAhead(ctx context.Context, dir volumedir.Dir, m *core.VolumeMove, total int64) error {
+func (n *Node) copyAhead(ctx context.Context, dir volumedir.Dir, m *core.VolumeMove, total int64) error {
 	var copied atomic.Int64
 	var reporting sync.WaitGroup
 	defer reporting.Wait()
@@ -115,7 +115,7 @@ func (a *Agent) copyAhead(ctx context.Context, dir volumedir.Dir, m *core.Volume
 	reporting.Go(func() {
 		tick := time.NewTicker(progressEvery)
 		defer tick.Stop()
-		for a.reportProgress(ctx, m, core.VolumeProgress{Copied: min(copied.Load(), total), Total: total}) {
+		for n.reportProgress(ctx, m, core.VolumeProgress{Copied: min(copied.Load(), total), Total: total}) {
 			select {
 			case <-ctx.Done():
 				return
@@ -124,13 +124,13 @@ func (a *Agent) copyAhead(ctx context.Context, dir volumedir.Dir, m *core.Volume
 		}
 		cancel()
 	})
-	return a.pullVolumes(ctx, dir, m, copied.Store)
+	return n.pullVolumes(ctx, dir, m, copied.Store)
 }
 
 // reportProgress stores the progress of a move, and reports whether the move still needs its first copy.
-func (a *Agent) reportProgress(ctx context.Context, m *core.VolumeMove, progress core.VolumeProgress) (wanted bool) {
+func (n *Node) reportProgress(ctx context.Context, m *core.VolumeMove, progress core.VolumeProgress) (wanted bool) {
 	wanted = true
-	_, err := a.cfg.State.Update(ctx, a.reportMeta(), func(tx *state.Tx) error {
+	_, err := n.State.Update(ctx, n.reportMeta(), func(tx *state.Tx) error {
 		current, _ := state.VolumeMoves.Get(tx, m.Service)
 		wanted = current.Name == m.Name && current.IsActive()
 		if before, _ := state.VolumeStatuses.Get(tx, m.ProgressID()); wanted &&
@@ -143,91 +143,108 @@ func (a *Agent) reportProgress(ctx context.Context, m *core.VolumeMove, progress
 		return nil
 	})
 	if err != nil {
-		a.log.Debug("cannot report the progress of a move", "service", m.Service, "error", err)
+		n.Logger.Debug("cannot report the progress of a move", "service", m.Service, "error", err)
 	}
 	return wanted
 }
 
-func (a *Agent) reportMeta() core.Meta {
-	return core.Meta{Principal: "agent:" + a.cfg.Node, Verb: string(core.VerbAgentReport), Origin: a.cfg.Node}
-}
-
 // pullVolumes brings the directories of a move up to date. progress gets the bytes of all volumes so far.
-func (a *Agent) pullVolumes(ctx context.Context, dir volumedir.Dir, m *core.VolumeMove, progress func(int64)) error {
+func (n *Node) pullVolumes(ctx context.Context, dir volumedir.Dir, m *core.VolumeMove, progress func(int64)) error {
 	var all atomic.Int64
 	for _, v := range m.Volumes {
 		in, before := volumedir.Incoming{Service: v.Service, Volume: v.Name, Move: m.Name}, all.Load()
-		mark, err := a.cfg.Volumes.Copier.Pull(ctx, sourceOf(m, v), dir.Incoming(in), a.marks.take(in), func(n int64) {
-			all.Store(before + n)
-			progress(before + n)
+		mark, err := n.Copier.Pull(ctx, sourceOf(m, v), dir.Incoming(in), n.marks.take(in), func(bytes int64) {
+			all.Store(before + bytes)
+			progress(before + bytes)
 		})
 		if err != nil {
 			return err
 		}
 		if m.State == core.VolumeWaiting {
-			a.marks.put(in, mark)
-		}
-	}
-	return nil
-}
-
-// fetchSnapshot copies the snapshot of a restore from the node that had the volumes before a move.
-func (a *Agent) fetchSnapshot(ctx context.Context, dir volumedir.Dir, r *core.VolumeRestore) error {
-	if err := dir.PrepareFetch(r); err != nil {
-		return err
-	}
-	for _, name := range r.Volumes {
-		from := volumecopy.Source{Node: r.From, Service: r.Service, Volume: name, Job: r.Name}
-		size, err := a.cfg.Volumes.Copier.Size(ctx, from)
-		if err == nil {
-			err = dir.CheckRoom(size)
-		}
-		if err == nil {
-			to := dir.InSnapshot(r.Service, volumedir.Local(r).Snapshot, name)
-			_, err = a.cfg.Volumes.Copier.Pull(ctx, from, to, volumedir.Mark{}, func(int64) {})
-		}
-		if err != nil {
-			return err
+			n.marks.put(in, mark)
 		}
 	}
 	return nil
 }
 
 // deleteTransfers deletes what failed moves and ended restores have copied to this node.
-func (a *Agent) deleteTransfers(ctx context.Context, dir volumedir.Dir) {
-	for _, r := range state.VolumeRestores.By(a.view(), state.ByNode, a.cfg.Node) {
-		if r.From != "" && r.State.Over() && !a.runsVolumeJob(r.Service, r.Name) {
+func (n *Node) deleteTransfers(ctx context.Context, dir volumedir.Dir) {
+	for _, r := range state.VolumeRestores.By(n.View(), state.ByNode, n.Name) {
+		if r.From != "" && r.State.Over() && !n.runsVolumeJob(r.Service, r.Name) {
 			if err := dir.Remove(r.Service, r.Name); err != nil {
-				a.log.Warn("cannot delete a fetched snapshot", "service", r.Service, "error", err)
+				n.Logger.Warn("cannot delete a fetched snapshot", "service", r.Service, "error", err)
 			}
 		}
 	}
 	for _, in := range dir.AllIncoming() {
 		// After the switch, the directory is the only copy. So an old view must not decide.
-		if !a.isAbandoned(a.view(), in) || a.cfg.Current(ctx) != nil || !a.isAbandoned(a.view(), in) {
+		if !n.isAbandoned(n.View(), in) || n.Current(ctx) != nil || !n.isAbandoned(n.View(), in) {
 			continue
 		}
-		a.marks.take(in)
+		n.marks.take(in)
 		if err := durable.RemoveTree(dir.Incoming(in)); err != nil {
-			a.log.Warn("cannot delete the copy of a move that has failed", "service", in.Service, "error", err)
+			n.Logger.Warn("cannot delete the copy of a move that has failed", "service", in.Service, "error", err)
 		}
 	}
 }
 
 // isAbandoned reports whether the move of a directory has failed. One from before a restore of the cluster may have
 // succeeded, whatever the store says.
-func (a *Agent) isAbandoned(view *state.View, in volumedir.Incoming) bool {
+func (n *Node) isAbandoned(view *state.View, in volumedir.Incoming) bool {
 	move, _ := state.VolumeMoveOf(view, in.Service)
 	vol, _ := state.Volumes.Get(view, core.VolumeID(in.Service, in.Volume))
 	if move.Name == in.Move && state.HasLostSource(view, &move, core.NodeUnreachable) {
 		return false // it is set aside unless that node returns
 	}
 	return strings.HasPrefix(in.Move, fmt.Sprint(state.Generation(view), "-")) && vol.Arrives != in.Move &&
-		(move.Name != in.Move || move.State == core.VolumeFailed) && !a.runsVolumeJob(move.Service, in.Move)
+		(move.Name != in.Move || move.State == core.VolumeFailed) && !n.runsVolumeJob(move.Service, in.Move)
 }
 
-func (a *Agent) runsVolumeJob(service, name string) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.volumeJobs[core.VolumeStatusID(a.cfg.Node, service, name)] != nil
+// Replicas has this node's copies of other nodes' volumes; core/node/volumes/replica implements it.
+type Replicas interface {
+	CatchUp(ctx context.Context, replica *core.VolumeReplica) error
+	Reserve(ctx context.Context, replica *core.VolumeReplica, m *core.VolumeMove) (taken time.Time, err error)
+}
+
+// replicaStep returns the work for a move or a failover that takes its data from a copy on this node; nil: none.
+func (n *Node) replicaStep(replica *core.VolumeReplica, m *core.VolumeMove) volumeStep {
+	replicas := n.Replicas
+	switch m.State {
+	case core.VolumeWaiting:
+		return func(ctx context.Context) (core.VolumeStatus, error) {
+			return core.VolumeStatus{State: core.VolumeReady}, replicas.CatchUp(ctx, replica)
+		}
+	case core.VolumeSending:
+		return func(ctx context.Context) (core.VolumeStatus, error) {
+			err := replicas.CatchUp(ctx, replica)
+			if err == nil {
+				_, err = replicas.Reserve(ctx, replica, m)
+			}
+			return core.VolumeStatus{State: core.VolumeMoved}, err
+		}
+	case core.VolumeFencing:
+		return func(ctx context.Context) (core.VolumeStatus, error) {
+			taken, err := replicas.Reserve(ctx, replica, m)
+			return core.VolumeStatus{State: core.VolumeSaved, Taken: taken}, err
+		}
+	}
+	return nil
+}
+
+// syncMoves starts the steps of the moves to this node, and of the failovers for which it has a copy.
+func (n *Node) syncMoves(ctx context.Context, view *state.View, dir volumedir.Dir) {
+	for _, m := range state.VolumeMoves.All(view) {
+		if m.Failover == nil && m.To != n.Name {
+			continue
+		}
+		replica, hasCopy := state.ReplicaForMove(view, &m)
+		if m.Failover != nil {
+			replica, hasCopy = state.VolumeReplicas.Get(view, core.VolumeReplicaID(m.Service, n.Name))
+		}
+		step := n.moveStep(dir, &m)
+		if hasCopy {
+			step = n.replicaStep(&replica, &m)
+		}
+		n.startStep(ctx, m.Service, m.Name, m.State, step)
+	}
 }
