@@ -14,7 +14,7 @@ import (
 )
 
 // A failover is a move in the state fencing. Once its record is committed, the former node gives its instances no more
-// time (core/node/volumes/fence), and each copy's node stops its rounds and reports the time of its data. The leader switches
+// time (package fence), and each copy's node stops its rounds and reports the time of its data. The leader switches
 // when it has seen the record for longer than any instance can have left. No two clocks are compared for that.
 
 // leaveNode begins what takes a service with failover = "auto" away from its node: a move if the machine shuts down,

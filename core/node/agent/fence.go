@@ -73,7 +73,7 @@ func (w *worker) arm(ctx context.Context) error {
 	return w.agent.cfg.Fences.Arm(ctx, &inst, cgroup, w.deadline)
 }
 
-// keepGuarded follows changes of failover while the instance runs. core/node/volumes/fence ends a guard when the store knows
+// keepGuarded follows changes of failover while the instance runs. Package fence ends a guard when the store knows
 // that the instance has none.
 func (w *worker) keepGuarded(ctx context.Context) {
 	inst, fences := w.instance(), w.agent.cfg.Fences

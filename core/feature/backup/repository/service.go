@@ -1,6 +1,6 @@
 // Package repository keeps backups in a restic repository: its commands, the loop that runs their jobs, and the routes.
 //
-// A command writes a core.BackupJob. The leader splits it into transfers, which the nodes run (core/node/volumes/backups), and
+// A command writes a core.BackupJob. The leader splits it into transfers, which the nodes run, and
 // saves the index itself (core/platform/backupindex). Each step is in the store, so a new leader continues the job.
 // Lists and indexes are read from the repository, because that outlives the log.
 package repository
