@@ -37,6 +37,28 @@ type Bill struct {
 	Failure  string    `json:"failure,omitempty"`
 	Failures int       `json:"failures,omitempty"`
 	Again    time.Time `json:"again,omitzero"`
+	// Complete means that the scanner has opened everything that may contain packages. Otherwise Unread says what it has
+	// not. Older scanners set neither.
+	Complete bool   `json:"complete,omitempty"`
+	Unread   string `json:"unread,omitempty"`
+}
+
+// IsOutdated reports whether the bill is from a version of instar-scanner that passed over disks and archives in
+// silence. Its packages count, but there may be more, so the artifact is scanned again.
+func (b *Bill) IsOutdated() bool {
+	isOwnScan := b.Document != "" && b.Origin == BillScanned && strings.HasPrefix(b.By, "instar-scanner ")
+	return isOwnScan && b.Driver != MachineBills && !b.Complete && b.Unread == ""
+}
+
+// OutdatedBill is the Gap of an outdated bill.
+const OutdatedBill = "its bill of materials is from an older instar-scanner, and waits for a scan by a current one"
+
+// Gap returns why the artifact may have more packages than the bill lists; empty: no reason is known.
+func (b *Bill) Gap() string {
+	if b.IsOutdated() {
+		return OutdatedBill
+	}
+	return b.Unread
 }
 
 // BillOrigin is the origin of a bill of materials.

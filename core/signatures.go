@@ -26,4 +26,6 @@ type Signature struct {
 	// Type is the media type of Payload if it is signed as a DSSE envelope, which covers the type.
 	Type  string `json:"type,omitempty"`
 	Value []byte `json:"value"`
+	// Origin is the digest of the file or manifest from which the driver has unpacked the artifact, if that is signed.
+	Origin Digest `json:"origin,omitempty"`
 }

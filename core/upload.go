@@ -38,7 +38,9 @@ func (u *Upload) Source(service string) string { return UploadRoot + "/" + servi
 func (a Artifact) IsUploaded() bool { return strings.HasPrefix(a.Source, UploadRoot+"/") }
 
 // TakesUploads reports whether the driver copies a file when it pins it. An upload exists only during that call.
-func (c Compute) TakesUploads() bool { return c.Driver == "process" || c.Driver == ImageDriver }
+func (c Compute) TakesUploads() bool {
+	return c.Driver == "process" || c.Driver == "libvirt" || c.Driver == ImageDriver
+}
 
 // Pieces names pieces of an upload by the digests of their content.
 type Pieces struct {

@@ -50,9 +50,13 @@ const (
 	CapTerminal Capability = "terminal" // compute: the driver is an Attacher
 	CapVolumes  Capability = "volumes"  // compute: Create supports Volumes
 	CapHosts    Capability = "hosts"    // compute: Create supports Hosts
+	CapFreeze   Capability = "freeze"   // compute: Inspect reports Instance.Cgroup
 	// CapExpandMounts: Create replaces the placeholders in a Mount with Expand. A driver needs it only if it chooses
 	// ports.
 	CapExpandMounts Capability = "expand-mounts"
+	// CapOrigins: the Evidence.Digest of a signature is that of the artifact, or of a file or manifest that the driver has
+	// verified and unpacked to exactly this artifact. A signature of such an origin counts for the artifact.
+	CapOrigins Capability = "origins"
 	// CapHealthCommand: the compute driver is a HealthCommander.
 	CapHealthCommand Capability = "health-command"
 	// CapEngineVolumes: Create supports a Volume whose Source is "engine:NAME", a named volume of the container engine.
@@ -146,6 +150,18 @@ const (
 	UnsupportedSplit  = "unsupported.split"  // weights and previews: canaries and smoke checks
 	UnsupportedCounts = "unsupported.counts" // of requests and errors: max_error_rate and scaling by requests
 )
+
+// Attributes of Health that a compute driver sets if its target lacks a feature. The value is the reason and what to
+// do. Plans of services that need the feature show it.
+const (
+	UnsupportedFreeze = "unsupported.freeze" // Instance.Cgroup, although the driver has CapFreeze
+	UnsupportedScan   = "unsupported.scan"   // ReadContent
+	UnsupportedLocks  = "unsupported.locks"  // locks on files of a volume that exclude other instances
+)
+
+// Unmounted is an attribute of Health with the ids of running instances that have not mounted their volumes, with
+// spaces between them. The daemon reports them, and takes no snapshot of these volumes.
+const Unmounted = "unmounted"
 
 // NodeAddress is an attribute of Health that a compute driver sets if its instances do not share the loopback interface
 // of their node. The value is the IP address at which they reach the node, such as the gateway of a bridge, or

@@ -40,6 +40,10 @@ const KernelFile = "running-kernel"
 type Bill struct {
 	Scanner  string `json:"scanner"` // its name and version: "instar-scanner 1.4.0"
 	Packages int    `json:"packages"`
+	// Complete means that the scanner has opened everything that may contain packages. Otherwise Unread says what it has
+	// not. A scanner that does not look for such files sets neither.
+	Complete bool   `json:"complete,omitempty"`
+	Unread   string `json:"unread,omitempty"`
 	// Content has all that match needs. It is an object with a list "packages", whose elements have the members of
 	// Package. Only the scanner reads the rest. A newer version of the scanner must read the content of an older one.
 	Content json.RawMessage `json:"content"`

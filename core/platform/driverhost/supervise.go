@@ -233,7 +233,10 @@ func (t *target) refreshAny(s *session) {
 		st.NodeAddress = health.Attributes[sdk.NodeAddress]
 		st.Unsupported = core.Unsupported{
 			Split: health.Attributes[sdk.UnsupportedSplit], Counts: health.Attributes[sdk.UnsupportedCounts],
+			Freeze: health.Attributes[sdk.UnsupportedFreeze], Scan: health.Attributes[sdk.UnsupportedScan],
+			Locks: health.Attributes[sdk.UnsupportedLocks],
 		}
+		st.Unmounted = health.Attributes[sdk.Unmounted]
 	})
 }
 
