@@ -40,11 +40,11 @@ func unknown(r state.Reader, a *Artifact) []string {
 		out = append(out, "its bill of materials could not be made: "+sbom.Failure)
 	case !made && !assessed:
 		out = append(out, "it has no bill of materials yet")
-	case !assessed:
+	case !assessed, made && assessment.Bill != sbom.Document:
 		out = append(out, "it has not been compared with advisories yet")
 	}
-	for _, why := range assessment.Unknown {
-		if !slices.Contains(out, why) {
+	for _, why := range append([]string{sbom.Gap()}, assessment.Unknown...) {
+		if why != "" && !slices.Contains(out, why) {
 			out = append(out, why)
 		}
 	}

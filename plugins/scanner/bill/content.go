@@ -28,6 +28,18 @@ type Content struct {
 	Unread []string `json:"unread,omitempty"`
 }
 
+// Gap describes the unread files in a sentence; empty: there are none.
+func (c Content) Gap() string {
+	switch n := len(c.Unread); n {
+	case 0:
+		return ""
+	case 1:
+		return "a file could not be read: " + c.Unread[0]
+	default:
+		return fmt.Sprintf("%d files could not be read, the first is %s", n, c.Unread[0])
+	}
+}
+
 // Distribution is a Linux distribution.
 type Distribution struct {
 	Type     string   `json:"type"` // grype's name: "redhat"

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/anchore/grype/grype/pkg"
+	"github.com/anchore/syft/syft/artifact"
 	syftpkg "github.com/anchore/syft/syft/pkg"
 
 	"github.com/instarhq/instar/sdk/scan"
@@ -68,6 +69,27 @@ func (k kernel) alone(packages []pkg.Package) []pkg.Package {
 	}
 	k.correctAlpine(packages)
 	return k.aloneOfRPM(packages)
+}
+
+// withInstalledKernels prepares the kernels of an image, of which any may boot. Each counts once, under the source
+// package that advisories name. Only the package of a kernel tells which fixes the distribution has added to it.
+func withInstalledKernels(packages []pkg.Package) []pkg.Package {
+	isImage := func(p pkg.Package) bool {
+		return p.Type == syftpkg.DebPkg && ofRelease.MatchString(p.Name) && strings.HasPrefix(p.Name, "linux-image-")
+	}
+	for i := range packages {
+		if isImage(packages[i]) {
+			kernel{}.correct(&packages[i])
+		}
+	}
+
+	hasImage := slices.ContainsFunc(packages, isImage)
+	return slices.DeleteFunc(packages, func(p pkg.Package) bool {
+		if p.Type == syftpkg.LinuxKernelPkg {
+			return len(p.RelatedPackages[artifact.OwnershipByFileOverlapRelationship]) > 0
+		}
+		return hasImage && p.Type == syftpkg.DebPkg && ofRelease.MatchString(p.Name) && !isImage(p)
+	})
 }
 
 // isImage reports whether a Debian package has the running kernel.

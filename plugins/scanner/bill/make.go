@@ -37,7 +37,7 @@ func Make(kind scan.Kind, path string) (Content, error) {
 	}
 	c := content(packages, context, inventory)
 	if kind == scan.KindFile {
-		noteOpaqueProgram(&c, path)
+		addStandardLibrary(&c, path)
 	}
 	return c, nil
 }
@@ -79,7 +79,7 @@ func read(kind scan.Kind, path string, symbols cataloging.SymbolScope) ([]pkg.Pa
 			err = wrong
 		}
 	default:
-		packages, context, inventory, err = pkg.Provide(string(kind)+":"+readable, config(kind, symbols))
+		packages, context, inventory, err = readArtifact(kind, readable, config(kind, symbols))
 	}
 	switch {
 	case err != nil && kind == scan.KindBill:
@@ -90,6 +90,24 @@ func read(kind scan.Kind, path string, symbols cataloging.SymbolScope) ([]pkg.Pa
 		return fail(fmt.Errorf("%s lists no packages", path))
 	}
 	return packages, context, inventory, nil
+}
+
+// readArtifact returns the packages of an artifact. The inventory's unknowns have all that was not opened.
+func readArtifact(
+	kind scan.Kind, path string, options pkg.ProviderConfig,
+) ([]pkg.Package, pkg.Context, *sbom.SBOM, error) {
+	gaps := unopened{}
+	options.SBOMOptions.WithCatalogers(pkgcataloging.NewAlwaysEnabledCatalogerReference(gaps))
+	packages, context, inventory, err := pkg.Provide(string(kind)+":"+path, options)
+	if err != nil {
+		return nil, context, nil, err
+	}
+
+	if kind == scan.KindDirectory {
+		err = gaps.addClosedDirectories(path)
+	}
+	gaps.addTo(inventory)
+	return withInstalledKernels(packages), context, inventory, err
 }
 
 func check(kind scan.Kind, path string) error {
@@ -131,6 +149,7 @@ func config(kind scan.Kind, symbols cataloging.SymbolScope) pkg.ProviderConfig {
 		options = options.WithParallelism(1) // several large programs at a time could exceed the memory limit of a small node
 	}
 	options.Packages.Golang = options.Packages.Golang.WithCaptureSymbols(symbols)
+	options.Packages.LinuxKernel.CatalogModules = false // advisories name the kernel, and many modules have no version
 	options.Compliance.MissingVersion = cataloging.ComplianceActionStub
 	return pkg.ProviderConfig{
 		SyftProviderConfig: pkg.SyftProviderConfig{SBOMOptions: options},
@@ -265,7 +284,7 @@ func unread(files map[file.Coordinates][]string) []string {
 	for _, at := range slices.SortedFunc(maps.Keys(files), func(a, b file.Coordinates) int {
 		return cmp.Compare(a.RealPath, b.RealPath)
 	}) {
-		out = append(out, at.RealPath+": "+strings.Join(files[at], "; "))
+		out = append(out, fmt.Sprintf("%.300s: %.500s", at.RealPath, strings.Join(files[at], "; ")))
 	}
 	const most = 20
 	if len(out) > most {

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"os"
 	"path/filepath"
-	"slices"
+	"strings"
 	"testing"
 
 	"github.com/instarhq/instar/sdk/scan"
@@ -24,7 +24,7 @@ func TestProgramWithoutPackagesIsUnknown(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := slices.Contains(content.Unread, "server: the program does not list its packages"); got != want {
+		if got := strings.HasSuffix(content.Gap(), "the program does not list its packages"); got != want {
 			t.Errorf("%q: the unread files are %q", data[:4], content.Unread)
 		}
 	}

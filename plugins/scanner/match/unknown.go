@@ -99,11 +99,8 @@ func (m *Matcher) unknown(content bill.Content, packages []pkg.Package, reports 
 	}
 	out := g.sentences()
 	out = append(out, m.unreadable(packages)...)
-	switch n := len(content.Unread); {
-	case n == 1:
-		out = append(out, "a file could not be read: "+content.Unread[0])
-	case n > 1:
-		out = append(out, fmt.Sprintf("%d files could not be read, the first is %s", n, content.Unread[0]))
+	if gap := content.Gap(); gap != "" {
+		out = append(out, gap)
 	}
 	return out, nil
 }

@@ -59,6 +59,8 @@ func (u commands) sbomList(c *cli.Context, api *client.Client) error {
 				packages, by = u.Style.Warn("unknown"), u.Style.Bad(table.Clean(b.Failure))
 			case b.Document == "":
 				packages, made, by = u.Style.Warn("unknown"), "", "not scanned yet"
+			case b.Gap() != "":
+				packages, by = u.Style.Warn(packages+" + unknown"), table.Clean(b.Gap())
 			case b.Origin == core.BillAttached:
 				by += ", from the attached bill"
 			}
@@ -105,6 +107,9 @@ func (u commands) sbomShow(c *cli.Context, api *client.Client, name string) erro
 		}
 		u.Say("\n%d packages in %s, found %s by %s\n",
 			sbom.Packages, table.Clean(sbom.Source), table.Ago(sbom.Made), table.Clean(sbom.By))
+		if gap := sbom.Gap(); gap != "" {
+			u.Say("the rest is %s: %s\n", u.Style.Warn("unknown"), table.Clean(gap))
+		}
 		return nil
 	})
 }

@@ -3,6 +3,7 @@ package advisories
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -108,7 +109,10 @@ func dueSBOMs(r state.Reader, all bool) []core.Bill {
 		if sbom.Document == "" {
 			continue
 		}
-		if a, there := state.Assessments.Get(r, id); all || !there || a.Bill != sbom.Document {
+		a, there := state.Assessments.Get(r, id)
+		// The scan that replaces an outdated SBOM often has the same document.
+		isCurrent := there && a.Bill == sbom.Document && sbom.IsOutdated() == slices.Contains(a.Unknown, core.OutdatedBill)
+		if all || !isCurrent {
 			due = append(due, sbom)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"slices"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
@@ -20,6 +21,10 @@ type writer struct {
 
 func (w *writer) add(ctx context.Context, sbom *core.Bill, a core.Assessment) error {
 	a.Format, a.Driver, a.Digest, a.Bill = core.Format, sbom.Driver, sbom.Digest, sbom.Document
+	if lacksGap(&a, sbom) {
+		a.Unknown = append(a.Unknown, sbom.Gap())
+	}
+
 	view := w.controller.State.View()
 	if before, there := state.Assessments.Get(view, core.BillID(a.Driver, a.Digest)); there &&
 		!w.controller.follows(&before, &a) {
@@ -35,6 +40,11 @@ func (w *writer) add(ctx context.Context, sbom *core.Bill, a core.Assessment) er
 		return nil
 	}
 	return w.flush(ctx)
+}
+
+// lacksGap reports whether an assessment does not say that its SBOM is incomplete. Reports read only assessments.
+func lacksGap(a *core.Assessment, sbom *core.Bill) bool {
+	return sbom.Gap() != "" && !slices.Contains(a.Unknown, sbom.Gap())
 }
 
 func (w *writer) flush(ctx context.Context) error {

@@ -28,7 +28,10 @@ func Convert(
 	}()
 	digest, size, err := documents.AddDocument(ctx, r)
 	_ = r.Close() // stops the writer if it has not finished
-	return core.Bill{Packages: found.Packages, By: found.Scanner, Document: digest, Size: size}, err
+	return core.Bill{
+		Packages: found.Packages, By: found.Scanner, Document: digest, Size: size,
+		Complete: found.Complete, Unread: found.Unread,
+	}, err
 }
 
 // maxContent is the maximum size of an SBOM's content in bytes. The scanner never writes more.

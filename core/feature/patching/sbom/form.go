@@ -39,12 +39,16 @@ func recognise(file, source string) (scan.Kind, string, error) {
 		}
 	}
 	name := nameOf(source)
-	if ending != "" && !strings.HasSuffix(name, ending) && (ending != ".tar.gz" || !strings.HasSuffix(name, ".tgz")) {
+	if !strings.HasSuffix(name, ending) && otherEndings[path.Ext(name)] != ending {
 		name += ending
 	}
 	named := filepath.Join(filepath.Dir(file), name)
 	return scan.KindFile, named, os.Rename(file, named)
 }
+
+// otherEndings are those that a file may keep, with their format. Unpacked as a zip file, a jar would lose its own
+// package.
+var otherEndings = map[string]string{".tgz": ".tar.gz", ".jar": ".zip"}
 
 // magic has the first bytes of archive formats.
 var magic = []struct{ begins, ending string }{

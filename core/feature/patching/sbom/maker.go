@@ -170,7 +170,7 @@ func (m *Maker) store(
 	id := core.BillID(driver, artifact.Digest)
 	_, updateErr := m.State.Update(ctx, meta, func(tx *state.Tx) error {
 		before, _ := state.SBOMs.Get(tx, id)
-		if before.Document != "" {
+		if isFinal(&before) {
 			return nil // another node has written it
 		}
 		now := sbom
@@ -179,6 +179,10 @@ func (m *Maker) store(
 		}
 		now.Format, now.Driver, now.Digest, now.Source, now.Node = core.Format, driver, artifact.Digest,
 			artifact.Source, m.Node
+		if err == nil && now.IsOutdated() { // this node's scanner is still the old one
+			now.Failures = before.Failures + 1
+			now.Again = m.Now().Add(retry.Delay(firstRetry, lastRetry, now.Failures)).UTC().Round(0)
+		}
 		now.Made = m.Now().UTC().Round(0)
 		state.SBOMs.Put(tx, id, now)
 		return nil
@@ -193,7 +197,12 @@ func failed(before *core.Bill, err error, now time.Time) core.Bill {
 	if len(text) > maxFailure {
 		text = strings.ToValidUTF8(text[:maxFailure], "") + "…"
 	}
-	sbom := core.Bill{Format: core.Format, Failure: text, Failures: before.Failures}
+	sbom := core.Bill{Format: core.Format, Failures: before.Failures}
+	if before.IsOutdated() {
+		sbom = *before // its packages are still compared with new advisories
+	}
+	sbom.Failure, sbom.Again = text, time.Time{}
+
 	if errors.Is(err, scanner.ErrMissing) {
 		return sbom
 	}

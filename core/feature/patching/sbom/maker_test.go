@@ -161,6 +161,17 @@ func TestSBOMsAreMade(t *testing.T) {
 		sbom.Packages != 1 {
 		t.Errorf("the bill that was attached is %+v", sbom)
 	}
+
+	// A bill of an older scanner is made again. If that fails, it keeps its packages and its gap.
+	for _, digest := range []core.Digest{"sha256:1", "sha256:2"} {
+		c.put(func(tx *state.Tx) {
+			state.SBOMs.Put(tx, core.BillID("docker", digest), core.Bill{
+				Format: 1, Driver: "docker", Digest: digest, Document: "old", Origin: core.BillScanned, By: "instar-scanner 1",
+			})
+		})
+	}
+	c.await("sha256:1", func(b core.Bill) bool { return b.Packages == 2 && b.Gap() == "" })
+	c.await("sha256:2", func(b core.Bill) bool { return b.Failure != "" && b.Document == "old" && b.Gap() != "" })
 }
 
 func TestFormsOfArtifacts(t *testing.T) {
@@ -201,6 +212,7 @@ func TestFormsOfArtifacts(t *testing.T) {
 		},
 		"folder":   {archive("shop"), "/srv/shop", scan.KindFile, "shop.tar"},
 		"zip":      {"PK\x03\x04", "https://example.com/download", scan.KindFile, "download.zip"},
+		"jar":      {"PK\x03\x04", "/srv/shop.jar", scan.KindFile, "shop.jar"},
 		"program":  {"\x7fELF", "/srv/redis-server", scan.KindFile, "redis-server"},
 		"odd name": {"\x7fELF", "/srv/..", scan.KindFile, "program"},
 	} {

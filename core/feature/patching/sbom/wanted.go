@@ -42,9 +42,12 @@ func openOf(r state.Reader, node string) map[string]*wanted {
 	return selectWanted(r, func(id string) bool {
 		sbom, there := state.SBOMs.Get(r, id)
 		needsScanner := there && sbom.Again.IsZero()
-		return sbom.Document == "" && (own.Scans || !needsScanner)
+		return !isFinal(&sbom) && (own.Scans || !needsScanner)
 	})
 }
+
+// isFinal reports whether no scan needs to replace an SBOM.
+func isFinal(sbom *core.Bill) bool { return sbom.Document != "" && !sbom.IsOutdated() }
 
 func selectWanted(r state.Reader, keep func(id string) bool) map[string]*wanted {
 	selected := map[string]*wanted{}
@@ -136,7 +139,7 @@ func isReady(r state.Reader, node string) bool {
 // change.
 func (w *wanted) isDue(r state.Reader, node string, now time.Time) (due bool, at time.Time) {
 	sbom, there := state.SBOMs.Get(r, w.id())
-	if sbom.Document != "" {
+	if isFinal(&sbom) {
 		return false, time.Time{}
 	}
 	maker, scans := w.maker(r, sbom.Failures)

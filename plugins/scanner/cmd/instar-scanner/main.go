@@ -94,7 +94,10 @@ func makeBill(args []string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	return json.NewEncoder(out).Encode(scan.Bill{Scanner: program(), Packages: len(content.Packages), Content: data})
+	return json.NewEncoder(out).Encode(scan.Bill{
+		Scanner: program(), Packages: len(content.Packages), Content: data,
+		Complete: len(content.Unread) == 0, Unread: content.Gap(),
+	})
 }
 
 func readAdvisories(args []string, out io.Writer) error {
