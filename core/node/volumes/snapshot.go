@@ -36,6 +36,9 @@ func (n *Node) volumeSnapshotStep(dir volumedir.Dir, s *core.VolumeSnapshot) vol
 			if err := n.checkVolumeSnapshotData(ctx, s); err != nil {
 				return core.VolumeStatus{}, err
 			}
+			if err := state.CheckMounted(n.View(), s.Service); err != nil {
+				return core.VolumeStatus{}, err
+			}
 			var dirs []string
 			for _, v := range s.Volumes {
 				if err := n.Instances.CheckUnknownWriters(ctx, s.Service, v.Name); err != nil {

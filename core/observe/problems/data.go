@@ -21,6 +21,10 @@ func volumeRisks(v *state.View) (out []core.Risk) {
 				"volume %s: %s", p.Volume, p.Message)))
 		}
 	}
+	for _, inst := range state.UnmountedInstances(v) {
+		out = append(out, about(inst.ID, serviceRisk(inst.Service, core.ProblemVolumeSource, core.SeverityCritical,
+			state.UnmountedAdvice, "instance %s has not mounted its volumes: no backup or successor gets its data", inst.ID)))
+	}
 	users := planning.SourceUsers(v)
 	for i := range users {
 		for j := range users[:i] {

@@ -1,7 +1,6 @@
 package compute
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -28,18 +27,6 @@ func raiseBacklog(domain string, address netip.AddrPort) error {
 		problem = cmp.Or(problem, err)
 	}
 	return cmp.Or(problem, fmt.Errorf("no process of QEMU listens on %s", address))
-}
-
-// findQEMU returns the processes that have the name of a domain in their arguments. libvirt's API does not tell the
-// process, and its pid files are wrong for the driver if libvirtd runs in a container.
-func findQEMU(domain string) (pids []int) {
-	for _, pid := range listNumbers("/proc") {
-		args, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // it may have ended
-		if bytes.Contains(args, []byte("\x00-name\x00guest="+domain+",")) {
-			pids = append(pids, pid)
-		}
-	}
-	return pids
 }
 
 func raiseBacklogIn(pid int, address netip.AddrPort) (found bool, err error) {

@@ -19,6 +19,7 @@ var needLinux = []string{
 	"create/exited", "destroy/exited", "destroy/stubborn", "watch/exit", "logs/in-order", "logs/after-restart",
 	"logs/callback-error",
 	"env/unchanged", "mount/unchanged", "volume/given", "secrets/given", "command/replaces", "limits/env",
+	"mount/stays-inside", "secrets/not-kept", "destroy/leaves-no-data", "content/read",
 }
 
 func TestConformance(t *testing.T) {

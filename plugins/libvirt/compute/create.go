@@ -100,10 +100,8 @@ func (t *target) resume(ctx context.Context, m *machine) error {
 			return err
 		}
 	}
-	if !m.record.needsAddress() {
-		return nil
-	}
-	err := t.awaitAddress(ctx, m)
+
+	err := t.awaitGuest(ctx, m)
 	if sdk.CodeOf(err) == sdk.CodeInvalidConfig {
 		return errors.Join(err, t.remove(ctx, m.record.ID))
 	}
@@ -224,6 +222,7 @@ func (t *target) domainXML(p *plan, h *host) (string, error) {
 		Created:        time.Now().UTC(), Node: t.node, Target: t.name, StateDir: t.StateDir, Dir: p.dir,
 		Image: s.Artifact.Digest,
 		Ports: p.ports, Addresses: map[string]string{},
+		Reports: true, Awaits: p.neededStage(),
 	}
 	text, err := r.text()
 	if err != nil {

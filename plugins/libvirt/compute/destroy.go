@@ -47,6 +47,10 @@ func (t *target) Destroy(ctx context.Context, id string, grace time.Duration) er
 
 // stopAndRemove ends an instance. m is nil if it has no domain.
 func (t *target) stopAndRemove(ctx context.Context, id string, m *machine, grace time.Duration) error {
+	if m != nil && m.isUnproven() {
+		m.examineMounts() // while virtiofsd runs
+	}
+
 	if m != nil && m.state == libvirt.DomainRunning && grace > 0 {
 		err := t.call(ctx, grace+changeTimeout, func(api *libvirt.Libvirt) error {
 			return shutDown(ctx, api, m.domain, grace)
@@ -97,6 +101,9 @@ func (t *target) remove(ctx context.Context, id string) error {
 		}
 		err = t.call(ctx, changeTimeout, func(api *libvirt.Libvirt) error {
 			if err := kill(api, m.domain); err != nil {
+				return err
+			}
+			if err := m.setDiskAside(ctx); err != nil {
 				return err
 			}
 			releaseLeases(ctx, api, m)

@@ -11,13 +11,14 @@ import (
 
 const architecture = "x86_64"
 
-// The files in the directory of an instance. The last three are also the names of the guest's ports.
+// The files in the directory of an instance. The last four are also the names of the guest's ports.
 const (
-	overlayFile = "disk.qcow2"
-	consoleFile = "console"
-	stdoutFile  = "stdout"
-	stderrFile  = "stderr"
-	statusFile  = "status"
+	overlayFile  = "disk.qcow2"
+	consoleFile  = "console"
+	stdoutFile   = "stdout"
+	stderrFile   = "stderr"
+	statusFile   = "status"
+	preparedFile = "prepared"
 )
 
 // cpuPeriod is the period of a CPU limit in microseconds. The kernel's smallest quota is minQuota.
@@ -77,6 +78,8 @@ func (t *target) defineDomain(p *plan, h *host) *libvirtxml.Domain {
 		Model:   "virtio",
 		Backend: &libvirtxml.DomainRNGBackend{Random: &libvirtxml.DomainRNGBackendRandom{Device: "/dev/urandom"}},
 	}}
+	// With BIOS and without a video device, GRUB's gfxterm hangs.
+	d.Devices.Videos = []libvirtxml.DomainVideo{{Model: libvirtxml.DomainVideoModel{Type: "vga"}}}
 	addDisks(d, p)
 	addVolumes(d, p)
 	addOutputs(d, p.dir)
@@ -112,6 +115,7 @@ func addVolumes(d *libvirtxml.Domain, p *plan) {
 			AccessMode: "passthrough", Driver: &libvirtxml.DomainFilesystemDriver{Type: "virtiofs"},
 			Source: &libvirtxml.DomainFilesystemSource{Mount: &libvirtxml.DomainFilesystemSourceMount{Dir: v.Source}},
 			Target: &libvirtxml.DomainFilesystemTarget{Dir: seed.VolumeTag(n)},
+			Binary: &libvirtxml.DomainFilesystemBinary{XAttr: "on"},
 		}
 		if v.ReadOnly {
 			shared.ReadOnly = &libvirtxml.DomainFilesystemReadOnly{}
@@ -138,7 +142,7 @@ func addOutputs(d *libvirtxml.Domain, dir string) {
 			Source: &source, Target: &libvirtxml.DomainChannelTarget{VirtIO: &libvirtxml.DomainChannelTargetVirtIO{Name: name}},
 		})
 	}
-	for _, name := range []string{stdoutFile, stderrFile, statusFile} {
+	for _, name := range []string{stdoutFile, stderrFile, statusFile, preparedFile} {
 		add("org.instar."+name, libvirtxml.DomainChardevSource{
 			File: &libvirtxml.DomainChardevSourceFile{Path: filepath.Join(dir, name)},
 		})

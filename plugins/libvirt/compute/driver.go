@@ -19,6 +19,7 @@ type Driver struct{ shell.Compute[*target] }
 var (
 	_ sdk.Compute         = (*Driver)(nil)
 	_ sdk.ArtifactKeeper  = (*target)(nil)
+	_ sdk.ContentReader   = (*target)(nil)
 	_ sdk.WorkloadChecker = (*target)(nil)
 )
 
@@ -31,6 +32,7 @@ func (d *Driver) Describe(context.Context) (sdk.Description, error) {
 		Name: "libvirt", Version: version, Kind: sdk.KindCompute, Scope: sdk.ScopeNode, Doc: doc,
 		Capabilities: []sdk.Capability{
 			sdk.CapLogs, sdk.CapUsage, sdk.CapArtifacts, sdk.CapCommand, sdk.CapSecrets, sdk.CapVolumes, sdk.CapCheck,
+			sdk.CapFreeze, sdk.CapContents,
 		},
 		Target: targetSchema, Workload: workloadSchema,
 	}, nil

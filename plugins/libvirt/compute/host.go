@@ -172,5 +172,26 @@ func (t *target) health(ctx context.Context) sdk.Health {
 	if err != nil {
 		return sdk.Health{Reason: err.Error()}
 	}
+
+	unmounted, err := t.findUnmounted(ctx)
+	if err != nil {
+		return sdk.Health{Reason: err.Error()}
+	}
+	if len(unmounted) > 0 {
+		attributes[sdk.Unmounted] = strings.Join(unmounted, " ")
+	}
+
+	addUnsupported(attributes)
 	return sdk.Health{Healthy: true, Attributes: attributes, Capacity: h.capacity}
+}
+
+// addUnsupported adds the features that this node lacks to the attributes of its health.
+func addUnsupported(attributes map[string]string) {
+	attributes[sdk.UnsupportedLocks] = "virtiofs keeps the locks of a guest inside that guest"
+	if cgroupRoot() == "" {
+		attributes[sdk.UnsupportedFreeze] = "cgroup v2 is not mounted"
+	}
+	if _, err := exec.LookPath("guestfish"); err != nil {
+		attributes[sdk.UnsupportedScan] = missingGuestfish
+	}
 }

@@ -45,7 +45,7 @@ func (t *target) Logs(ctx context.Context, id string, opts sdk.LogOptions, line 
 		isLast := !opts.Follow || err != nil
 		var lines []sdk.LogLine
 		for _, f := range files {
-			more, err := f.read(err != nil || m.instance().State == sdk.StateExited)
+			more, err := f.read(err != nil || m.hasExited())
 			if err != nil {
 				return err
 			}

@@ -46,6 +46,10 @@ type record struct {
 	Started bool `json:"started"`
 	// Boot is libvirt's number of the running domain. It changes if the domain is stopped and started by hand.
 	Boot int32 `json:"boot"`
+	// Reports is false for a guest of an older driver, which has no port for its stages.
+	Reports bool `json:"reports,omitempty"`
+	// Awaits is the stage that the guest must still report before the instance counts as running.
+	Awaits stage `json:"awaits,omitempty"`
 }
 
 // needsAddress reports whether the instance has ports whose addresses are unknown.
@@ -190,9 +194,10 @@ func (t *target) list(ctx context.Context, clusters ...string) ([]sdk.Instance, 
 		return nil, err
 	}
 	var instances []sdk.Instance
+	var table processTable
 	for _, m := range all {
 		if slices.Contains(clusters, m.record.Cluster) {
-			instances = append(instances, m.instance())
+			instances = append(instances, m.instance(&table))
 		}
 	}
 	return instances, nil
@@ -204,22 +209,31 @@ func (t *target) Inspect(ctx context.Context, id string) (sdk.Instance, error) {
 	if err != nil {
 		return sdk.Instance{}, err
 	}
-	return m.instance(), nil
+	return m.instance(new(processTable)), nil
 }
 
-func (m *machine) instance() sdk.Instance {
+func (m *machine) hasExited() bool {
+	return m.record.Started && (m.state == libvirt.DomainShutoff || m.state == libvirt.DomainCrashed)
+}
+
+func (m *machine) instance(table *processTable) sdk.Instance {
 	r := &m.record
 	i := sdk.Instance{
 		ID: r.ID, Cluster: r.Cluster, Generation: r.Generation, Service: r.Service, Revision: r.Revision,
 		RevisionDigest: r.RevisionDigest, Created: r.Created, Addresses: r.Addresses, Drift: &sdk.Drift{},
 	}
 	switch {
-	case r.Started && (m.state == libvirt.DomainShutoff || m.state == libvirt.DomainCrashed):
+	case m.hasExited():
 		i.State, i.Exit = sdk.StateExited, m.exit()
-	case !r.Started || r.needsAddress():
+	case !r.Started || r.needsAddress() || r.Awaits != stageNone:
 		i.State = sdk.StateCreating
 	default:
 		i.State, i.Drift.Changes = sdk.StateRunning, m.drift()
+		processes := table.of(m)
+		i.Cgroup = processes.cgroup
+		for _, dir := range processes.unserved() {
+			i.Drift.Changes, i.Drift.Urgent = append(i.Drift.Changes, "the virtiofsd for "+dir+" has ended"), true
+		}
 	}
 	i.Fingerprint = m.fingerprint(i.Drift.Changes)
 	return i

@@ -41,7 +41,7 @@ var targetSchema = sdk.Schema{
 	},
 	{
 		Name: "address_timeout", Type: cty.String, Default: cty.StringVal("5m"),
-		Doc: "Time in which a guest on a network or bridge must get an address.",
+		Doc: "Time in which a guest must get its address on a network or bridge, and take its volumes, files and user_data.",
 	},
 	{
 		Name: "address", Type: cty.String, Default: cty.StringVal("127.0.0.1"),

@@ -34,6 +34,8 @@ type target struct {
 	home   string
 	images image.Store
 	host   atomic.Pointer[host] // nil until it is probed
+	// allProven is set once no guest of an older driver may lack its volumes.
+	allProven atomic.Bool
 }
 
 // session has what lasts from the first Configure until Close.

@@ -155,16 +155,21 @@ func (s Store) add(fill func(*draft) error) error {
 
 // Export writes an image as a tar archive.
 func (s Store) Export(pinned string, w io.Writer) error {
-	if _, err := s.Open(pinned); err != nil {
-		return err
-	}
-	entries, err := os.ReadDir(s.path(pinned))
+	i, err := s.Open(pinned)
 	if err != nil {
 		return err
 	}
+	return writeArchive(w, i.Disk, i.Initramfs, i.Kernel)
+}
+
+// writeArchive writes files as a tar archive. It skips empty paths.
+func writeArchive(w io.Writer, paths ...string) error {
 	archive := tar.NewWriter(w)
-	for _, entry := range entries {
-		if err := exportPart(archive, filepath.Join(s.path(pinned), entry.Name())); err != nil {
+	for _, path := range paths {
+		if path == "" {
+			continue
+		}
+		if err := exportPart(archive, path); err != nil {
 			return err
 		}
 	}

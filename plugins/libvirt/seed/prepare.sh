@@ -3,7 +3,14 @@
 set -e
 seed=/run/instar/seed
 [ ! -e /run/instar/prepared ] || exit 0
-trap '[ $? != 0 ] || : >/run/instar/prepared' EXIT
+. $seed/ports
+trap '[ $? != 0 ] || report_prepared' EXIT
+
+# Until this report, the node sends no request to a guest that has volumes or files.
+report_prepared() {
+  : >/run/instar/prepared
+  echo prepared >"$(find_port prepared)"
+}
 
 mount_volume() { # TAG PATH OPTIONS
   mkdir -p "$2"

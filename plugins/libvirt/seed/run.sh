@@ -1,20 +1,7 @@
 #!/bin/sh
 # Runs the command of an instance, sends its output and exit status to the node, and powers the machine off.
 seed=/run/instar/seed
-
-# Prints the device of a port to the node. The kernel learns the names soon after it has loaded virtio_console.
-find_port() {
-  for _ in 1 2 3 4 5 6 7 8 9 10; do
-    for port in /sys/class/virtio-ports/*; do
-      if read -r name 2>/dev/null <"$port/name" && [ "$name" = "org.instar.$1" ]; then
-        echo "/dev/${port##*/}"
-        return
-      fi
-    done
-    sleep 1
-  done
-  echo /dev/console
-}
+. $seed/ports
 
 finish() { # STATUS
   echo "$1" >"$(find_port status)"
@@ -27,6 +14,16 @@ if [ ! -e /run/instar/prepared ]; then
   echo "instar: cannot mount the volumes or install the files of the instance" >"$(find_port stderr)"
   finish 125
 fi
+
+# cloud-init starts this script shortly before its own end. Its status 2 means warnings.
+if [ -e /run/cloud-init/status.json ]; then
+  report=$(cloud-init status --wait --long 2>&1)
+  if [ $? = 1 ]; then
+    printf '%s\ninstar: cloud-init has failed\n' "$report" >"$(find_port stderr)"
+    finish 125
+  fi
+fi
+echo configured >"$(find_port prepared)"
 [ -e $seed/command ] || exit 0
 
 # A port can be opened only once. With a pipe in between, programs can open /dev/stdout.

@@ -27,6 +27,8 @@ var (
 	prepareScript string
 	//go:embed run.sh
 	runScript string
+	//go:embed ports.sh
+	portsScript string
 )
 
 // maxValue is Linux's limit for an argument or an environment variable.
@@ -46,6 +48,7 @@ func New(spec sdk.InstanceSpec, ports map[string]int, userData string) (Seed, er
 	s := Seed{
 		"meta-data": fmt.Appendf(nil, "instance-id: %q\nlocal-hostname: %q\n", spec.ID, hostname),
 		"run":       []byte(runScript),
+		"ports":     []byte(portsScript),
 	}
 	return s, cmp.Or(s.addEnv(spec, ports), s.addCommand(spec, ports), s.addMounts(spec),
 		s.addUserData(userData, ports, spec.ID))
