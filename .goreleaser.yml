@@ -139,7 +139,7 @@ nfpms:
     license: Apache-2.0
     section: admin
     bindir: /usr/bin
-    suggests: [keepalived] # holds floating addresses
+    suggests: [keepalived, guestfish] # for floating addresses, and for scans of the disks of virtual machines
     recommends: [rsync, nftables, restic] # for moves of volumes, names of services, and backups
     contents:
       - src: packaging/instard.service

@@ -120,6 +120,12 @@ func explainUnsigned(s *State, has, least, keys int) string {
 		sign = "sign it with `cosign sign-blob --key cosign.key --output-signature FILE.sig FILE`, put the signature " +
 			"beside it, and apply again"
 	}
+	reference := strings.TrimPrefix(strings.TrimPrefix(a.Source, "oci://"), "docker://")
+	inRegistry := at.host != "" && !strings.Contains(reference, "://")
+	if inRegistry && s.Spec.Compute.Driver == "libvirt" {
+		// The digest is that of the disk, which the registry does not know as an image.
+		sign = fmt.Sprintf("sign it with `cosign sign --key cosign.key %s`, and apply again", reference)
+	}
 	found := s.Signatures
 	switch {
 	case found == nil:

@@ -2,6 +2,7 @@ package signature
 
 import (
 	"bytes"
+	"cmp"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/ed25519"
@@ -95,8 +96,9 @@ func newKey(text []byte) (Key, error) {
 // Equal reports whether two keys are the same.
 func (k Key) Equal(other Key) bool { return k.public.Equal(other.public) }
 
-// HasMade reports whether a signature was made by this key and is for this artifact.
+// HasMade reports whether a signature was made by this key and is for this artifact, or for its origin.
 func (k Key) HasMade(s *core.Signature, artifact core.Digest) bool {
+	artifact = cmp.Or(s.Origin, artifact)
 	if len(s.Payload) == 0 {
 		return k.hasSignedSum(s, artifact)
 	}

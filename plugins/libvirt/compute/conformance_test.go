@@ -19,7 +19,7 @@ var needLinux = []string{
 	"create/exited", "destroy/exited", "destroy/stubborn", "watch/exit", "logs/in-order", "logs/after-restart",
 	"logs/callback-error",
 	"env/unchanged", "mount/unchanged", "volume/given", "secrets/given", "command/replaces", "limits/env",
-	"mount/stays-inside", "secrets/not-kept", "destroy/leaves-no-data", "content/read",
+	"mount/stays-inside", "secrets/not-kept", "destroy/leaves-no-data", "content/read", "health/command",
 }
 
 func TestConformance(t *testing.T) {
@@ -52,11 +52,12 @@ func newFixture(t sdktest.T) sdktest.ComputeFixture {
 	f := sdktest.ComputeFixture{
 		Driver: open(t), Configure: req, Reopen: open, Unconfigured: fresh, Mounts: true,
 		Artifact: sdk.Artifact{Source: bed.halting}, Gone: sdk.Artifact{Source: bed.dir + "/missing.qcow2"},
-		Config: json.RawMessage(`{}`),
-		Fails:  json.RawMessage(`{"disk_size": "7EiB"}`), // too large for qcow2
-		Ports:  []sdk.Port{{Name: "http"}, {Name: "admin-api"}},
-		Tweak:  func(s *sdk.InstanceSpec) { s.Resources.Memory = 160 << 20 },
-		Holds:  func(t sdktest.T) []string { return domainsOf(t, req.Cluster) },
+		Attested: sdk.Artifact{Source: bed.dir + "/signed.raw"},
+		Config:   json.RawMessage(`{}`),
+		Fails:    json.RawMessage(`{"disk_size": "7EiB"}`), // too large for qcow2
+		Ports:    []sdk.Port{{Name: "http"}, {Name: "admin-api"}},
+		Tweak:    func(s *sdk.InstanceSpec) { s.Resources.Memory = 160 << 20 },
+		Holds:    func(t sdktest.T) []string { return domainsOf(t, req.Cluster) },
 		Change: func(t sdktest.T, id string) {
 			name := domainName(req.Cluster, id)
 			virsh(t, "domif-setlink", name, macOf(name), "down")
@@ -81,7 +82,7 @@ func newFixture(t sdktest.T) sdktest.ComputeFixture {
 		},
 	}
 	if test, ok := t.(*testing.T); ok && slices.Contains(needLinux, strings.TrimPrefix(test.Name(), "TestConformance/")) {
-		f.Driver, f.Artifact.Source = paced{f.Driver}, bed.linux
+		f.Driver, f.Artifact.Source = paced{f.Driver.(servedDriver)}, bed.linux
 		f.Config, f.Exits = script("exec sleep 3600"), script("exit 3")
 		f.Talks = script("for n in 1 2 3 4 5; do echo out $n; done; echo err 1 >/dev/stderr; exec sleep 3600")
 		f.Stubborn = script("trap '' TERM; echo stubborn; sleep 3600")
@@ -91,14 +92,20 @@ func newFixture(t sdktest.T) sdktest.ComputeFixture {
 }
 
 // paced delays the calls with which the suite polls. They would take the CPU time that a booting guest needs.
-type paced struct{ sdk.Compute }
+type paced struct{ servedDriver }
+
+type servedDriver interface {
+	sdk.Compute
+	sdk.ContentReader
+	sdk.HealthCommander
+}
 
 func (p paced) Inspect(ctx context.Context, id string) (sdk.Instance, error) {
 	_ = retry.Pause(ctx, pollEvery) // the call fails, too
-	return p.Compute.Inspect(ctx, id)
+	return p.servedDriver.Inspect(ctx, id)
 }
 
 func (p paced) Logs(ctx context.Context, id string, opts sdk.LogOptions, line func(sdk.LogLine) error) error {
 	_ = retry.Pause(ctx, pollEvery) // the call fails, too
-	return p.Compute.Logs(ctx, id, opts, line)
+	return p.servedDriver.Logs(ctx, id, opts, line)
 }

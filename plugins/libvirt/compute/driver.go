@@ -5,6 +5,7 @@ package compute
 import (
 	"context"
 	"io"
+	"slices"
 
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/shell"
@@ -20,6 +21,9 @@ var (
 	_ sdk.Compute         = (*Driver)(nil)
 	_ sdk.ArtifactKeeper  = (*target)(nil)
 	_ sdk.ContentReader   = (*target)(nil)
+	_ sdk.EvidenceFinder  = (*target)(nil)
+	_ sdk.HealthCommander = (*target)(nil)
+	_ sdk.VersionLister   = (*target)(nil)
 	_ sdk.WorkloadChecker = (*target)(nil)
 )
 
@@ -32,7 +36,7 @@ func (d *Driver) Describe(context.Context) (sdk.Description, error) {
 		Name: "libvirt", Version: version, Kind: sdk.KindCompute, Scope: sdk.ScopeNode, Doc: doc,
 		Capabilities: []sdk.Capability{
 			sdk.CapLogs, sdk.CapUsage, sdk.CapArtifacts, sdk.CapCommand, sdk.CapSecrets, sdk.CapVolumes, sdk.CapCheck,
-			sdk.CapFreeze, sdk.CapContents,
+			sdk.CapFreeze, sdk.CapContents, sdk.CapEvidence, sdk.CapOrigins, sdk.CapVersions, sdk.CapHealthCommand,
 		},
 		Target: targetSchema, Workload: workloadSchema,
 	}, nil
@@ -79,6 +83,29 @@ func (t *target) ExportArtifact(_ context.Context, digest string, w io.Writer) e
 // ImportArtifact implements sdk.ArtifactKeeper.
 func (t *target) ImportArtifact(ctx context.Context, digest string, r io.Reader) error {
 	return t.images.Import(ctx, digest, r)
+}
+
+// ListVersions implements sdk.VersionLister.
+func (t *target) ListVersions(ctx context.Context, source string) ([]string, error) {
+	return t.images.Versions(ctx, source)
+}
+
+// FindEvidence implements sdk.EvidenceFinder. It finds no bills of materials: one that is attached to a container image
+// with a disk describes that image, and not the disk.
+func (t *target) FindEvidence(
+	ctx context.Context, a sdk.Artifact, kinds []sdk.EvidenceKind, found func(sdk.Evidence) error,
+) error {
+	if !slices.Contains(kinds, sdk.EvidenceSignature) {
+		return nil
+	}
+
+	signatures, err := t.images.Signatures(ctx, a)
+	for _, e := range signatures {
+		if err := found(e); err != nil {
+			return err
+		}
+	}
+	return err
 }
 
 // CheckWorkload implements sdk.WorkloadChecker.

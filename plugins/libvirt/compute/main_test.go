@@ -89,6 +89,7 @@ func runWithLibvirt(m *testing.M) (err error) {
 	}
 	bed.answers = bufio.NewScanner(output)
 	if err := errors.Join(os.WriteFile(bed.halting, disk, 0o644), run("ip", "link", "set", "lo", "up").Run(),
+		os.Link(bed.halting, bed.dir+"/signed.raw"), os.WriteFile(bed.dir+"/signed.raw.sig", []byte("c2ln"), 0o644),
 		daemon.Start(), control("start")); err != nil {
 		return err
 	}

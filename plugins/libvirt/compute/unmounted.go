@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 
 	"github.com/instarhq/instar/plugins/libvirt/image"
 	"github.com/instarhq/instar/sdk/kit/durable"
@@ -38,8 +39,8 @@ func (m *machine) examineMounts() (lacks bool) {
 	shares := new(processTable).of(m).shares
 	hasAll := len(shares) > 0
 	for _, s := range shares {
-		answered, known := s.hasAnswered()
-		hasAll, lacks = hasAll && answered, lacks || known && !answered
+		mounted, known := s.hasRequests()
+		hasAll, lacks = hasAll && mounted, lacks || known && !mounted
 	}
 
 	if hasAll {
@@ -48,20 +49,26 @@ func (m *machine) examineMounts() (lacks bool) {
 	return lacks
 }
 
-var writeCalls = regexp.MustCompile(`syscw: \d+`)
+var readCalls = regexp.MustCompile(`syscr: (\d+)`)
 
-// hasAnswered reports whether virtiofsd has ever answered the guest, whose first request is the mount. Its main thread
-// only talks to QEMU. Other threads answer, and wake the guest with a write, which the kernel counts.
-func (s share) hasAnswered() (answered, known bool) {
+// queues is the number of queues of a virtiofs device. One thread may serve all.
+const queues = 2
+
+// hasRequests reports whether virtiofsd has ever had a request of the guest, whose first one is the mount. Its main
+// thread only talks to QEMU. The thread of a queue is woken once at its start, and then for requests. Each time it
+// makes a read, which the kernel counts.
+func (s share) hasRequests() (has, known bool) {
 	for _, pid := range s.pids {
-		ofAll := writeCalls.FindString(readProc(pid, "io"))
-		ofMain := writeCalls.FindString(readProc(pid, fmt.Sprintf("task/%d/io", pid)))
-		if ofAll == "" || ofMain == "" {
-			return false, false
+		for _, thread := range listNumbers(fmt.Sprintf("/proc/%d/task", pid)) {
+			match := readCalls.FindStringSubmatch(readProc(pid, fmt.Sprintf("task/%d/io", thread)))
+			if match == nil {
+				return false, false
+			}
+			reads, _ := strconv.Atoi(match[1]) // it has only digits
+			has, known = has || thread != pid && reads > queues, true
 		}
-		answered = answered || ofAll != ofMain
 	}
-	return answered, len(s.pids) > 0
+	return has, known
 }
 
 // findUnmounted returns the ids of the running instances that have not mounted their volumes.

@@ -29,6 +29,7 @@ type draft struct {
 	dir         string
 	size, limit int64
 	sums        map[string]digest.Digest // by part
+	origin      string                   // the checksum of the source; empty for an import
 	progress    func(sdk.FetchProgress)  // may be nil
 }
 

@@ -218,7 +218,7 @@ func TestRegistry(t *testing.T) {
 			w.WriteHeader(http.StatusUnauthorized)
 			return
 		}
-		if !found {
+		if !found || strings.Contains(r.URL.Path, "/referrers/") {
 			w.WriteHeader(http.StatusNotFound)
 		}
 		_, _ = w.Write(data)
@@ -247,5 +247,24 @@ func TestRegistry(t *testing.T) {
 		Source: "oci://" + host + "/web", Checksum: index.Digest.String(),
 	})); a.Digest != digest.FromBytes(disk).String() {
 		t.Errorf("the index gives %s, want the disk for amd64", a.Digest)
+	}
+
+	content["list"] = []byte(`{"tags": ["1.0", "1.1"]}`)
+	if tags := must(s.Versions(t.Context(), host+"/web:1.0")); len(tags) != 2 {
+		t.Errorf("the versions are %q", tags)
+	}
+
+	// A signature counts for the image that its manifest has, wherever the tag points now.
+	statement := put("statement", []byte("{}"))
+	statement.MediaType, statement.Annotations["dev.cosignproject.cosign/signature"] = sdk.TypeSimpleSigning, "c2ln"
+	push("sha256-"+index.Digest.Encoded()+".sig", statement)
+	signed, other := must(resolve("/web")), must(resolve("/web:files"))
+	other.Source = signed.Source
+	found := must(s.Signatures(t.Context(), signed))
+	if len(found) != 1 || found[0].Digest != index.Digest.String() || string(found[0].Signature) != "sig" {
+		t.Errorf("the signatures are %+v", found)
+	}
+	if found := must(s.Signatures(t.Context(), other)); len(found) > 0 {
+		t.Errorf("another image has the signatures %+v", found)
 	}
 }

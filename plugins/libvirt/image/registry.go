@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"slices"
@@ -57,6 +58,32 @@ func (s Store) readRegistry(ctx context.Context, d *draft, reference string) (st
 		}
 	}
 	return checksum, nil
+}
+
+// maxTags is the largest number of tags that are read.
+const maxTags = 100_000
+
+// Versions returns the tags of the repository of a source.
+func (s Store) Versions(ctx context.Context, source string) (tags []string, err error) {
+	if referenceOf(source) == "" {
+		return nil, invalid("only an image in a registry has versions")
+	}
+	repo, err := s.openRepository(referenceOf(source))
+	if err != nil {
+		return nil, err
+	}
+
+	err = repo.Tags(ctx, "", func(page []string) error {
+		tags = append(tags, page...)
+		if len(tags) > maxTags {
+			return fmt.Errorf("it has more than %d tags", maxTags)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, registryError(source, err)
+	}
+	return tags, nil
 }
 
 func (s Store) openRepository(reference string) (*remote.Repository, error) {

@@ -29,19 +29,32 @@ var webClient = &http.Client{Transport: &http.Transport{
 	DisableCompression:    true, // the checksum is that of the file as it is published
 }}
 
+func isURL(source string) bool {
+	lower := strings.ToLower(source)
+	return strings.HasPrefix(lower, "http://") || strings.HasPrefix(lower, "https://")
+}
+
+// referenceOf returns the image in a registry that a source names, or "".
+func referenceOf(source string) string {
+	scheme, rest, hasScheme := strings.Cut(source, "://")
+	switch {
+	case strings.EqualFold(scheme, "oci"), strings.EqualFold(scheme, "docker"):
+		return rest
+	case hasScheme, filepath.IsAbs(source), strings.HasPrefix(source, "."), !strings.Contains(source, "/"):
+		return ""
+	}
+	return source
+}
+
 // read adds the content of a source to a draft, and returns the checksum of the source.
 func (s Store) read(ctx context.Context, d *draft, source string, rule sdk.SourceRule) (checksum string, err error) {
-	scheme, rest, hasScheme := strings.Cut(source, "://")
-	scheme = strings.ToLower(scheme)
 	switch {
 	case filepath.IsAbs(source):
 		return readPath(ctx, d, source, rule)
-	case scheme == "http", scheme == "https":
-		return readURL(ctx, d, source)
-	case scheme == "oci", scheme == "docker":
-		return s.readRegistry(ctx, d, rest)
-	case !hasScheme && strings.Contains(source, "/") && !strings.HasPrefix(source, "."):
-		return s.readRegistry(ctx, d, source)
+	case isURL(source):
+		return readURL(ctx, source, func(r io.Reader) (string, error) { return readStream(ctx, d, r) })
+	case referenceOf(source) != "":
+		return s.readRegistry(ctx, d, referenceOf(source))
 	}
 	return "", invalid(
 		"the source must be a path (./web.qcow2), an http or https URL, or an image in a registry (registry.example/web:1.2)")
@@ -104,7 +117,7 @@ func readStream(ctx context.Context, d *draft, r io.Reader) (checksum string, er
 	return sum.Digest().String(), err
 }
 
-func readURL(ctx context.Context, d *draft, source string) (string, error) {
+func readURL(ctx context.Context, source string, read func(io.Reader) (string, error)) (string, error) {
 	request, cancel := context.WithCancel(ctx)
 	defer cancel()
 	req, err := http.NewRequestWithContext(request, http.MethodGet, source, http.NoBody)
@@ -120,7 +133,7 @@ func readURL(ctx context.Context, d *draft, source string) (string, error) {
 	if resp.StatusCode != http.StatusOK {
 		return "", statusError(name, resp.StatusCode)
 	}
-	return readStream(ctx, d, download{resp.Body, cancel})
+	return read(download{resp.Body, cancel})
 }
 
 func statusError(name string, status int) error {

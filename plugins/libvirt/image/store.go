@@ -83,7 +83,7 @@ func (s Store) Resolve(ctx context.Context, a sdk.Artifact) (sdk.Artifact, error
 		if err != nil {
 			return err
 		}
-		a.Digest = d.digest()
+		a.Digest, d.origin = d.digest(), ofSource
 		if a.Checksum != "" && a.Checksum != ofSource && a.Checksum != a.Digest {
 			return sdk.InvalidConfig("artifact.checksum", "the source has the checksum %s, not %s", ofSource, a.Checksum)
 		}
@@ -101,9 +101,10 @@ func (s Store) Fetch(ctx context.Context, a sdk.Artifact, progress func(sdk.Fetc
 	if s.has(a.Digest) {
 		return nil
 	}
-	return s.add(func(d *draft) error {
+	return s.add(func(d *draft) (err error) {
 		d.progress = progress
-		if _, err := s.read(ctx, d, a.Source, sdk.SourceRule{}); err != nil {
+		d.origin, err = s.read(ctx, d, a.Source, sdk.SourceRule{})
+		if err != nil {
 			return err
 		}
 		if d.digest() != a.Digest {
@@ -147,10 +148,10 @@ func (s Store) add(fill func(*draft) error) error {
 	if err := errors.Join(os.Chmod(dir, 0o755), durable.SyncDir(dir)); err != nil {
 		return err
 	}
-	if err := durable.Rename(dir, s.path(d.digest())); !errors.Is(err, fs.ErrExist) {
+	if err := durable.Rename(dir, s.path(d.digest())); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	return nil
+	return s.recordOrigin(d.digest(), d.origin)
 }
 
 // Export writes an image as a tar archive.

@@ -9,8 +9,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -97,38 +99,48 @@ func TestWhatIsNotOpenedIsUnknown(t *testing.T) {
 		"META-INF/maven/a/lib/pom.properties": "groupId=a\nartifactId=lib\nversion=1.0\n",
 	}.zip(t)
 	zeros := func(n int) string { return string(make([]byte, n)) }
+	program := "\x7fELF\x02\x01\x01" + zeros(121)
 
-	for name, tc := range map[string]struct {
-		files  tree
-		unread string
+	unknown := tree{
+		"qcow":                     "QFI\xfb" + zeros(100),
+		"raw":                      zeros(510) + "\x55\xaa",
+		"compressed-btrfs":         compress(t, zeros(65600)+"_BHRfS_M"),
+		"initramfs":                "any compression",
+		"tar-without-ending":       compress(t, app.tar(t)),
+		"jar-and-more.zip":         tree{"lib.jar": jar, module: app[module]}.zip(t),
+		"damaged.tgz":              "garbage",
+		"cut-gzip":                 compress(t, app.tar(t))[:30],
+		"damaged.jar":              jar[:60],
+		"damaged/" + module:        `{"name": "ms", "ver`,
+		"cut/" + status:            zlibEntry + "Package: openssl\nVersion: 3",
+		"garbage/" + status:        "garbage\n",
+		"empty/" + status:          "",
+		"lib/apk/db/installed":     "garbage\n",
+		"var/lib/rpm/rpmdb.sqlite": "garbage\n",
+	}
+	known := tree{
+		"index.html": "hello", "app.js.gz": compress(t, "alert()"), "prices.xlsx": app.zip(t), "lib.jar": jar,
+		"etc/os-release": debianRelease, status: zlibEntry, "boot/initrd.img-6.1": "07070100",
+		"var/lib/dpkg/info/zlib1g.md5sums": "00  usr/share/examples.tar\n", "usr/share/examples.tar": app.tar(t),
+	}
+
+	// The files share few artifacts, because syft needs a second to start.
+	for _, tc := range []struct {
+		kind           scan.Kind
+		known, unknown tree
 	}{
-		"qcow2":                     {tree{"disk": "QFI\xfb" + zeros(100)}, "disk"},
-		"raw disk beside a package": {tree{"disk": zeros(510) + "\x55\xaa", module: app[module]}, "disk"},
-		"compressed btrfs":          {tree{"root": compress(t, zeros(65600)+"_BHRfS_M")}, "root"},
-		"initramfs":                 {tree{"initramfs": "any compression"}, "initramfs"},
-		"tar without an ending":     {tree{"bundle": compress(t, app.tar(t))}, "bundle"},
-		"zip with a jar and more":   {tree{"a.zip": tree{"lib.jar": jar, module: app[module]}.zip(t)}, "a.zip"},
-		"damaged archive":           {tree{"app.tgz": "garbage"}, "app.tgz"},
-		"cut gzip":                  {tree{"blob": compress(t, app.tar(t))[:30]}, "blob"},
-		"damaged jar":               {tree{"lib.jar": jar[:60]}, "lib.jar"},
-		"damaged manifest":          {tree{module: `{"name": "ms", "ver`}, module},
-		"only a program":            {tree{"bin/server": "\x7fELF\x02\x01\x01" + zeros(121)}, "bin/server"},
-		"cut dpkg database":         {tree{status: zlibEntry + "Package: openssl\nVersion: 3"}, status},
-		"garbage as dpkg database":  {tree{status: "garbage\n"}, status},
-		"garbage as apk database":   {tree{"lib/apk/db/installed": "garbage\n"}, "installed"},
-		"garbage as RPM database":   {tree{"var/lib/rpm/rpmdb.sqlite": "garbage\n"}, "rpmdb.sqlite"},
-		"system without a database": {tree{"etc/os-release": debianRelease}, "os-release"},
-		"site":                      {tree{"index.html": "hello", "app.js.gz": compress(t, "alert()"), "prices.xlsx": app.zip(t)}, ""},
-		"jar":                       {tree{"lib.jar": jar}, ""},
-		"archives of a system": {tree{
-			"etc/os-release": debianRelease, status: zlibEntry, "boot/initrd.img-6.1": "07070100",
-			"var/lib/dpkg/info/zlib1g.md5sums": "00  usr/share/examples.tar\n", "usr/share/examples.tar": app.tar(t),
-		}, ""},
+		{scan.KindFile, known, unknown},
+		{scan.KindDockerArchive, known, unknown},
+		{scan.KindDirectory, nil, tree{"bin/server": program, "etc/os-release": debianRelease}},
 	} {
-		for _, kind := range []scan.Kind{scan.KindDirectory, scan.KindFile, scan.KindDockerArchive} {
-			gap := tc.files.scanAs(t, kind).Gap()
-			if tc.unread == "" && gap != "" || tc.unread != "" && !strings.Contains(gap, tc.unread+": ") {
-				t.Errorf("%s as %s: got %q, want the file %q", name, kind, gap, tc.unread)
+		all := maps.Clone(tc.unknown)
+		maps.Copy(all, tc.known)
+		unread := all.scanAs(t, tc.kind).Unread
+
+		for name := range all {
+			isAbout := func(line string) bool { return strings.HasPrefix(strings.TrimPrefix(line, "/"), name+": ") }
+			if _, want := tc.unknown[name]; slices.ContainsFunc(unread, isAbout) != want {
+				t.Errorf("%s in a %s: want unknown: %t, got %q", name, tc.kind, want, unread)
 			}
 		}
 	}
