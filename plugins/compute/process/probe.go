@@ -50,6 +50,9 @@ func (t *target) health() sdk.Health {
 			h.Attributes[name] = why
 		}
 	}
+	if why := t.groups.WhyNoGroups(); why != "" {
+		h.Attributes[sdk.UnsupportedFreeze] = why
+	}
 	if reason := t.explainUnusable(&h); reason != "" {
 		h.Healthy, h.Reason = false, reason
 	}

@@ -152,6 +152,14 @@ func (r *Root) Lacks(controller string) string {
 		" control group: boot it with cgroup v2, and in a container pass /sys/fs/cgroup on writable"
 }
 
+// WhyNoGroups returns why instances get no group of cgroup v2, or "".
+func (r *Root) WhyNoGroups() string {
+	if r = r.current(); r.dir == "" {
+		return "processes get no control group: " + r.reason
+	}
+	return ""
+}
+
 // String describes the available groups and limits for people.
 func (r *Root) String() string {
 	r = r.current()

@@ -1,0 +1,122 @@
+package deploy
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk"
+)
+
+// promises finds what a declaration promises, and its compute driver cannot keep. docs/drivers.md has the table.
+type promises struct {
+	*sharing
+	service *proposed
+}
+
+// warnOfPromises adds these to the plan. It refuses none, because the service runs without them, and because an older
+// driver may have a feature without declaring it.
+func warnOfPromises(r state.Reader, p *proposal) error {
+	shared := newSharing(r, p)
+	for s := range p.changes {
+		if err := state.CheckMounted(r, s.name); err != nil {
+			p.warn(s.name, "%v", err)
+		}
+		if isReplacing(*s) {
+			c := promises{shared, s}
+			c.warnOfFreeze()
+			c.warnOfLocks()
+			c.warnOfPatching()
+		}
+	}
+	return nil
+}
+
+// driverLacks returns a reason unless the driver has one of some capabilities.
+func (c promises) driverLacks(capabilities ...sdk.Capability) string {
+	driver := c.service.spec.Compute.Driver
+	if slices.ContainsFunc(capabilities, func(one sdk.Capability) bool { return DriverCan(c.r, driver, one) }) {
+		return ""
+	}
+	return fmt.Sprintf("the driver %s lacks the capability %q", driver, capabilities[0])
+}
+
+// targetLacks returns the reason of the first target that could run the service, and lacks a feature.
+func (c promises) targetLacks(feature func(core.Unsupported) string) string {
+	compute := c.service.spec.Compute
+	for _, name := range sortedSet(c.nodesFor(c.service.spec)) {
+		node, _ := state.Nodes.Get(c.r, name)
+		for _, t := range node.Targets {
+			isUsed := t.Driver == compute.Driver && t.Name == cmp.Or(compute.Target, t.Name)
+			if why := feature(t.Unsupported); isUsed && why != "" {
+				return "on node " + name + ", " + why
+			}
+		}
+	}
+	return ""
+}
+
+func (c promises) warnOfFreeze() {
+	s := c.service
+	if !slices.ContainsFunc(s.spec.Volumes, func(v core.VolumeSpec) bool { return v.Source == "" && !v.ReadOnly }) {
+		return
+	}
+	why := cmp.Or(c.driverLacks(sdk.CapFreeze), c.targetLacks(func(u core.Unsupported) string { return u.Freeze }))
+	if why == "" {
+		return
+	}
+
+	warn := func(effect string) { c.p.warn(s.name, "its instances cannot be frozen, so %s: %s", effect, why) }
+	switch s.spec.SnapshotWay(state.AnyVolume) {
+	case "":
+		warn("each backup or volume snapshot replaces them")
+	case core.SnapshotByFreeze:
+		warn("its backups and volume snapshots fail")
+	}
+
+	for _, member := range c.groupOf(s.name) {
+		wanted, _ := c.specOf(member).Replication()
+		if wanted.Copies > 1 {
+			warn("the copies of its volumes stay empty, except on btrfs")
+		}
+		if wanted.Failover == core.FailoverAuto {
+			warn("they cannot be fenced, and a failover needs an operator")
+		}
+	}
+}
+
+func (c promises) warnOfLocks() {
+	for _, v := range c.service.spec.Volumes {
+		if v.ReadOnly || !v.Shared && v.From == "" {
+			continue
+		}
+		if why := c.targetLacks(func(u core.Unsupported) string { return u.Locks }); why != "" {
+			c.p.warn(c.service.name, "file locks do not work on the shared volume %q, so two writers can damage a "+
+				"database such as SQLite: %s", v.Name, why)
+		}
+	}
+}
+
+// warnOfPatching is silent in a cluster that does not look for vulnerabilities.
+func (c promises) warnOfPatching() {
+	s := c.service
+	if why := c.driverLacks(sdk.CapVersions); why != "" && s.patch != nil && s.patch.Follow != "" {
+		c.p.warn(s.name, "follow finds no newer versions: %s", why)
+	}
+
+	matching, _ := state.Matchings.Get(c.r, core.MatchingObject)
+	isWanted := s.patch != nil || len(matching.Advisories) > 0
+	sbom, _ := state.SBOMs.Get(c.r, core.BillID(s.spec.Compute.Driver, s.spec.Artifact.Digest))
+	if !isWanted || s.spec.Artifact.Digest == "" || sbom.Document != "" && !sbom.IsOutdated() {
+		return
+	}
+
+	why := cmp.Or(c.driverLacks(sdk.CapContents, sdk.CapArtifacts),
+		c.targetLacks(func(u core.Unsupported) string { return u.Scan }))
+	if why != "" {
+		c.p.warn(s.name, "its artifact cannot be scanned, so its vulnerabilities are unknown until "+
+			"`instar sbom import FILE -of %s`: %s", s.name, why)
+	}
+}

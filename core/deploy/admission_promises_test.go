@@ -1,0 +1,93 @@
+package deploy
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/state"
+)
+
+func TestPlanNamesWhatADriverCannotKeep(t *testing.T) {
+	const all = "freeze contents versions"
+	for name, tc := range map[string]struct {
+		capabilities string
+		lacks        core.Unsupported
+		volume       core.VolumeSpec
+		want         string
+	}{
+		"all is kept":         {capabilities: all, volume: core.VolumeSpec{Copies: 2, Failover: core.FailoverAuto, Shared: true}},
+		"restart is declared": {capabilities: "artifacts versions", volume: core.VolumeSpec{SnapshotBy: "restart"}},
+		"one writer":          {capabilities: all, lacks: core.Unsupported{Locks: "why"}},
+		"snapshots":           {want: "volume snapshot replaces them"},
+		"freeze is declared":  {volume: core.VolumeSpec{SnapshotBy: "freeze"}, want: "snapshots fail"},
+		"copies":              {volume: core.VolumeSpec{Copies: 2}, want: "stay empty"},
+		"fencing":             {volume: core.VolumeSpec{Copies: 2, Failover: core.FailoverAuto}, want: "cannot be fenced"},
+		"scanning":            {want: "cannot be scanned"},
+		"versions":            {want: "finds no newer versions"},
+		"node cannot freeze":  {all, core.Unsupported{Freeze: "why"}, core.VolumeSpec{}, "them: on node n1, why"},
+		"node cannot scan":    {all, core.Unsupported{Scan: "why"}, core.VolumeSpec{}, "cannot be scanned"},
+		"locks":               {all, core.Unsupported{Locks: "why"}, core.VolumeSpec{Shared: true}, "locks do not work"},
+	} {
+		tc.volume.Name = "data"
+		s := proposeSpec("db", withVolumes(tc.volume))
+		s.spec.Compute.Driver, s.spec.Artifact.Digest, s.patch = "vm", "sha256:1", &core.PatchSpec{Follow: "1.x"}
+		p := proposal{kind: kindApply, services: []proposed{s}}
+
+		served(t).write(t, func(tx *state.Tx) {
+			state.Drivers.Put(tx, core.DriverID("n1", core.DriverCompute, "vm"), core.Driver{
+				Format: 1, Node: "n1", Kind: core.DriverCompute, Name: "vm", Capabilities: strings.Fields(tc.capabilities),
+			})
+			state.Nodes.Put(tx, "n1", core.Node{Format: 1, Name: "n1", Targets: []core.Target{
+				{Kind: core.DriverCompute, Driver: "vm", Name: "local", Healthy: true, Unsupported: tc.lacks},
+			}})
+
+			err := warnOfPromises(tx, &p)
+			got := strings.Join(p.warnings["db"], "\n")
+			if err != nil || !strings.Contains(got, tc.want) || (got == "") != (tc.want == "") {
+				t.Errorf("%s: got %q and %v, want %q", name, got, err, tc.want)
+			}
+		})
+	}
+}
+
+// The test reads the sources of the drivers, because several are modules of their own.
+func TestTableOfComputeDrivers(t *testing.T) {
+	read := func(name string) string {
+		data, err := os.ReadFile("../../" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(data)
+	}
+	drivers := []struct{ name, dir string }{
+		{"process", "compute/process"}, {"docker", "compute/docker"}, {"libvirt", "libvirt/compute"},
+		{"kubernetes", "kubernetes/compute"}, {"ec2", "ec2"}, {"terraform", "compute/terraform"},
+	}
+
+	for feature, capability := range map[string]string{
+		"feature": "", "uploads": "", "volumes": "Volumes", "backups while it runs": "Freeze", "fencing": "Freeze",
+		"copies of volumes": "Freeze", "scans": "Contents|Artifacts", "signatures": "Evidence",
+		"newer versions": "Versions", "health commands": "HealthCommand", "names of services": "Hosts",
+	} {
+		declared := regexp.MustCompile(`\[\]sdk\.Capability\{[^}]*sdk\.Cap(` + capability + `)\b`)
+		cells := []string{feature}
+		for _, d := range drivers {
+			switch {
+			case feature == "feature":
+				cells = append(cells, "`"+d.name+"`")
+			case feature == "uploads" && core.Compute{Driver: d.name}.TakesUploads(),
+				declared.MatchString(read("plugins/" + d.dir + "/driver.go")):
+				cells = append(cells, "yes")
+			default:
+				cells = append(cells, "no")
+			}
+		}
+
+		if row := "| " + strings.Join(cells, " | ") + " |"; !strings.Contains(read("docs/drivers.md"), row) {
+			t.Errorf("the page lacks the row %s", row)
+		}
+	}
+}
