@@ -1,37 +1,36 @@
 package artifacts
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"io"
-	"net/http"
 	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/driverhost"
 	"github.com/instarhq/instar/core/platform/identity"
-	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 )
 
 const (
-	resolvePath  = "/rpc/v1/resolve" // pins an artifact whose source is on this node
-	resolveLimit = 10 * time.Minute  // timeout for pinning an artifact on another node
-	maxResolve   = int64(64 << 10)   // maximum request size in bytes
-	maxAnswer    = int64(2 << 20)    // maximum response size in bytes, with signatures
+	resolvePath  = "/rpc/v1/resolve"           // pins an artifact whose source is on this node
+	versionsPath = "/rpc/v1/artifact-versions" // lists the versions of an artifact
+	resolveLimit = 10 * time.Minute            // timeout for pinning an artifact on another node
+	maxResolve   = int64(64 << 10)             // maximum request size in bytes
+	maxAnswer    = int64(2 << 20)              // maximum response size in bytes, with signatures
 )
 
 // Resolve implements deploy.Drivers: it pins an artifact with this node's drivers. If the source is not on this
 // node, the node that has received the client's request pins it, or any node that has the image.
 func (x *Exchange) Resolve(ctx context.Context, compute core.Compute, artifact core.Artifact) (core.Artifact, error) {
+	asker := askerOf(ctx, x.State.View(), artifact)
 	driver, err := x.Host.Compute(compute.Driver, compute.Target)
 	if err != nil {
-		return core.Artifact{}, err
+		return delegate(ctx, x, compute, func(node string) (core.Artifact, error) {
+			return x.resolveAt(ctx, node, compute, artifact, asker)
+		})
 	}
-	asker := askerOf(ctx, x.State.View(), artifact)
+
 	pinned, err := asker.pin(ctx, x.DataDir, driver, artifact)
 	if from := identity.CallerOf(ctx).Via; sdk.CodeOf(err) == sdk.CodeNotFound && from != "" {
 		if there, askErr := x.resolveAt(ctx, from, compute, artifact, asker); askErr == nil {
@@ -44,18 +43,27 @@ func (x *Exchange) Resolve(ctx context.Context, compute core.Compute, artifact c
 	return pinned, driverhost.Error(err)
 }
 
-// Versions implements patching.Artifacts: it returns the available versions of an artifact from a driver of this
-// node.
+// Versions implements patching.Artifacts: it returns the available versions of an artifact.
 func (x *Exchange) Versions(ctx context.Context, compute core.Compute, source string) ([]string, error) {
-	driver, err := x.Host.Compute(compute.Driver, compute.Target)
-	if err != nil {
-		return nil, err
+	asked := resolveRequest{Compute: compute, Artifact: core.Artifact{Source: source}}
+	if driver, err := x.Host.Compute(compute.Driver, compute.Target); err == nil {
+		return listVersions(ctx, driver, asked)
 	}
+
+	return delegate(ctx, x, compute, func(node string) (versions []string, err error) {
+		ctx, cancel := context.WithTimeout(ctx, resolveLimit)
+		defer cancel()
+		err = x.ask(ctx, node, versionsPath, asked, &versions)
+		return versions, err
+	})
+}
+
+func listVersions(ctx context.Context, driver sdk.Compute, asked resolveRequest) ([]string, error) {
 	lister, ok := driver.(sdk.VersionLister)
 	if !ok {
-		return nil, core.Errorf(core.CodeUnsupported, "the driver %s does not list versions", compute.Driver)
+		return nil, core.Errorf(core.CodeUnsupported, "the driver %s does not list versions", asked.Compute.Driver)
 	}
-	versions, err := lister.ListVersions(ctx, source)
+	versions, err := lister.ListVersions(ctx, asked.Artifact.Source)
 	return versions, driverhost.Error(err)
 }
 
@@ -127,7 +135,7 @@ type resolveAnswer struct {
 	Warnings []string `json:"warnings,omitempty"` // see sdk.Warn
 }
 
-// resolveAt pins an artifact on another member, which has received the client's request.
+// resolveAt pins an artifact on another member.
 func (x *Exchange) resolveAt(
 	ctx context.Context, node string, compute core.Compute, artifact core.Artifact, asker asker,
 ) (core.Artifact, error) {
@@ -153,50 +161,8 @@ func (x *Exchange) resolveAt(
 	return artifact, nil
 }
 
-// ask sends a request to another member and decodes the response.
-func (x *Exchange) ask(ctx context.Context, node, path string, request, answer any) error {
-	if x.Mesh == nil {
-		return core.Errorf(core.CodeUnavailable, "this cluster has no other node")
-	}
-	body, err := json.Marshal(request)
-	if err != nil {
-		return err
-	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, mesh.URL(node, path), bytes.NewReader(body))
-	if err != nil {
-		return err
-	}
-	resp, err := x.Mesh.Client().Do(req)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = resp.Body.Close() }() // the body was read completely
-	if resp.StatusCode != http.StatusOK {
-		return core.Errorf(core.CodeUnavailable, "node %s: %s", node, resp.Status)
-	}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(answer); err != nil {
-		return core.Errorf(core.CodeUnavailable, "node %s: %w", node, err)
-	}
-	return nil
-}
-
-func (x *Exchange) resolveFor(w http.ResponseWriter, r *http.Request) {
-	var asked resolveRequest
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxResolve)).Decode(&asked); err != nil {
-		http.Error(w, err.Error(), http.StatusBadRequest)
-		return
-	}
-	driver, err := x.Host.Compute(asked.Compute.Driver, asked.Compute.Target)
-	if err != nil {
-		http.Error(w, err.Error(), statusMissing)
-		return
-	}
-	ctx, warnings := sdk.WithWarnings(r.Context())
+func (x *Exchange) resolveFor(ctx context.Context, driver sdk.Compute, asked resolveRequest) (resolveAnswer, error) {
+	ctx, warnings := sdk.WithWarnings(ctx)
 	pinned, err := asked.Asker.pin(ctx, x.DataDir, driver, asked.Artifact)
-	if err != nil {
-		http.Error(w, err.Error(), statusOf(err))
-		return
-	}
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(resolveAnswer{pinned, true, warnings()}) // fails only if the other node has disconnected
+	return resolveAnswer{pinned, true, warnings()}, err
 }

@@ -2,8 +2,7 @@ package artifacts
 
 import (
 	"context"
-	"encoding/json"
-	"net/http"
+	"slices"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -27,21 +26,31 @@ const (
 func (x *Exchange) Signatures(
 	ctx context.Context, compute core.Compute, artifact core.Artifact,
 ) ([]core.Signature, error) {
-	driver, err := x.Host.Compute(compute.Driver, compute.Target)
-	if err != nil {
-		return nil, err
-	}
 	asker := askerOf(ctx, x.State.View(), artifact)
-	found, err := asker.signatures(ctx, x.DataDir, driver, artifact)
-	if from := identity.CallerOf(ctx).Via; sdk.CodeOf(err) == sdk.CodeNotFound && from != "" && from != x.Node {
+	askAt := func(node string) (found []core.Signature, err error) {
 		ctx, cancel := context.WithTimeout(ctx, signaturesLimit)
 		defer cancel()
-		var there []core.Signature
-		if x.ask(ctx, from, signaturesPath, resolveRequest{compute, artifact, asker}, &there) == nil {
+		err = x.ask(ctx, node, signaturesPath, resolveRequest{compute, artifact, asker}, &found)
+		return x.believable(node, found), err
+	}
+	driver, err := x.Host.Compute(compute.Driver, compute.Target)
+	if err != nil {
+		return delegate(ctx, x, compute, askAt)
+	}
+
+	found, err := asker.signatures(ctx, x.DataDir, driver, artifact)
+	if from := identity.CallerOf(ctx).Via; sdk.CodeOf(err) == sdk.CodeNotFound && from != "" && from != x.Node {
+		if there, askErr := askAt(from); askErr == nil {
 			return there, nil
 		}
 	}
 	return found, driverhost.Error(err)
+}
+
+// believable removes the signatures that rest on the word of a worker. With a false origin, a worker could give any
+// artifact the signature of another one.
+func (x *Exchange) believable(node string, found []core.Signature) []core.Signature {
+	return slices.DeleteFunc(found, func(s core.Signature) bool { return s.Origin != "" && !x.isVoter(node) })
 }
 
 func (a asker) signatures(
@@ -56,10 +65,19 @@ func findSignatures(ctx context.Context, driver sdk.Compute, artifact core.Artif
 	if !ok {
 		return nil, sdk.Unsupported("the driver does not look for signatures")
 	}
+	description, err := driver.Describe(ctx)
+	if err != nil {
+		return nil, err
+	}
+	hasOrigins := slices.Contains(description.Capabilities, sdk.CapOrigins)
+
 	var found []core.Signature
-	err := finder.FindEvidence(ctx, driverhost.Artifact(artifact), []sdk.EvidenceKind{sdk.EvidenceSignature},
+	err = finder.FindEvidence(ctx, driverhost.Artifact(artifact), []sdk.EvidenceKind{sdk.EvidenceSignature},
 		func(e sdk.Evidence) error {
 			for _, s := range signature.Read(&e) {
+				if hasOrigins && e.Digest != string(artifact.Digest) {
+					s.Origin = core.Digest(e.Digest)
+				}
 				if len(found) < maxSignatures && len(s.Payload)+len(s.Value) <= maxSignatureBytes {
 					found = append(found, s)
 				}
@@ -69,22 +87,8 @@ func findSignatures(ctx context.Context, driver sdk.Compute, artifact core.Artif
 	return found, err
 }
 
-func (x *Exchange) signaturesFor(w http.ResponseWriter, r *http.Request) {
-	var asked resolveRequest
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxResolve)).Decode(&asked); err != nil {
-		http.Error(w, err.Error(), http.StatusBadRequest)
-		return
-	}
-	driver, err := x.Host.Compute(asked.Compute.Driver, asked.Compute.Target)
-	if err != nil {
-		http.Error(w, err.Error(), statusMissing)
-		return
-	}
-	found, err := asked.Asker.signatures(r.Context(), x.DataDir, driver, asked.Artifact)
-	if err != nil {
-		http.Error(w, err.Error(), statusOf(err))
-		return
-	}
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(found) // fails only if the other node has disconnected
+func (x *Exchange) signaturesFor(
+	ctx context.Context, driver sdk.Compute, asked resolveRequest,
+) ([]core.Signature, error) {
+	return asked.Asker.signatures(ctx, x.DataDir, driver, asked.Artifact)
 }
