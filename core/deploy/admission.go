@@ -135,6 +135,7 @@ var rules = []rule{
 	checkSharedSources,   // no two volumes overlap, unless they are shared
 	checkSharedVolumes,   // the owner of a volume shares it, and its users fit on one node
 	checkFailover,        // an automatic failover has enough voters
+	warnOfPromises,       // the plan names what the compute driver cannot keep
 	checkCertificates,    // the traffic driver can use certificates from ACME
 	checkNeighbours,      // called services exist and allow the calls; dependencies have no circle
 	checkNotCalled,       // no service loses one that it calls

@@ -179,7 +179,8 @@ var (
 		sdk.KindTraffic: {
 			sdk.CapTargetRemoval, sdk.CapHold, sdk.CapHTTP, sdk.CapTCP, sdk.CapTLS, sdk.CapTLSChallenge,
 			sdk.CapLatencies, sdk.CapSticky,
-			sdk.CapWildcardHosts, sdk.CapAllow, sdk.CapRateLimit, sdk.CapRedirect, sdk.CapMaintenance, sdk.CapBasicAuth,
+			sdk.CapWildcardHosts, sdk.CapAllow, sdk.CapRateLimit, sdk.CapRedirect, sdk.CapExactRedirect,
+			sdk.CapMaintenance, sdk.CapBasicAuth,
 			sdk.CapForwardAuth, sdk.CapStripPrefix, sdk.CapHeaders, sdk.CapCompress, sdk.CapPages, sdk.CapProxyProtocol,
 		},
 		sdk.KindMetrics: {sdk.CapTargetRemoval, sdk.CapWrite},

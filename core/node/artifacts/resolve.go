@@ -32,6 +32,7 @@ func (x *Exchange) Resolve(ctx context.Context, compute core.Compute, artifact c
 	}
 
 	pinned, err := asker.pin(ctx, x.DataDir, driver, artifact)
+	x.notePinned(compute.Driver, pinned.Digest)
 	if from := identity.CallerOf(ctx).Via; sdk.CodeOf(err) == sdk.CodeNotFound && from != "" {
 		if there, askErr := x.resolveAt(ctx, from, compute, artifact, asker); askErr == nil {
 			return there, nil
@@ -164,5 +165,6 @@ func (x *Exchange) resolveAt(
 func (x *Exchange) resolveFor(ctx context.Context, driver sdk.Compute, asked resolveRequest) (resolveAnswer, error) {
 	ctx, warnings := sdk.WithWarnings(ctx)
 	pinned, err := asked.Asker.pin(ctx, x.DataDir, driver, asked.Artifact)
+	x.notePinned(asked.Compute.Driver, pinned.Digest)
 	return resolveAnswer{pinned, true, warnings()}, err
 }

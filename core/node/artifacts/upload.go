@@ -37,6 +37,7 @@ func (x *Exchange) PinUpload(ctx context.Context, d *core.Declared) (core.Digest
 	err := x.Uploads.Join(ctx, d.Name, d.Upload, func(path string) (err error) {
 		if driver, lacks := x.Host.Compute(compute.Driver, compute.Target); lacks == nil {
 			pinned, err = x.pinFile(ctx, driver, path)
+			x.notePinned(compute.Driver, pinned.Digest)
 			return err
 		}
 
@@ -97,6 +98,7 @@ func (x *Exchange) pinUploadFor(w http.ResponseWriter, r *http.Request) {
 	var pinned pinnedUpload
 	err = x.Uploads.Receive(&asked.Upload, io.MultiReader(decoder.Buffered(), r.Body), func(path string) (err error) {
 		pinned, err = x.pinFile(r.Context(), driver, path)
+		x.notePinned(asked.Compute.Driver, pinned.Digest)
 		return err
 	})
 	reply(w, pinned, err)
