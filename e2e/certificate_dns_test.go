@@ -32,8 +32,9 @@ options {
 };
 zone "example" { type primary; file "zone"; update-policy { grant instar zonesub TXT; }; };
 `
-	bindZone = "$TTL 60\n@ SOA ns ops 1 60 60 60 60\n@ NS ns\nns A %s\nshop A %s\n_acme-challenge.b TXT other\n"
-	dnsHook  = `[ "$1" = present ] && verb=add || verb=delete
+	bindZone = "$TTL 60\n@ SOA ns ops 1 60 60 60 60\n@ NS ns\nns A %s\nshop A %s\n_acme-challenge.b TXT other\n" +
+		"*.apps.b CNAME front.invalid.\n_acme-challenge.alias.b CNAME shop\n"
+	dnsHook = `[ "$1" = present ] && verb=add || verb=delete
 printf 'server %[2]s\nupdate %%s %%s 60 TXT "%%s"\nsend\n' $verb "$2" "$3" | nsupdate -k %[1]s/tsig.key
 `
 	dnsBlocks = `acme {
@@ -127,7 +128,8 @@ func TestCertificatesByDNS(t *testing.T) {
 	_, err := m.Nodes[0].API.SetSecret(ctx, client.Write{}, "users",
 		core.NewSecretValue{Value: []byte(annsLine(t, "one")), Services: []string{"web"}})
 	failOn(t, err)
-	s.must(0, "apply", "-yes", declare("web", `hosts = ["b.example", "*.b.example", "*.c.example", "shop.example"]
+	s.must(0, "apply", "-yes", declare("web", `hosts = ["b.example", "x.apps.b.example",
+  "*.b.example", "*.c.example", "shop.example"]
 basic_auth { secret = "users" }`))
 	s.must(0, "certificate", "renew", "shop.example", "-wait")
 	s.must(0, "certificate", "renew", "*.b.example", "-wait")
@@ -139,7 +141,7 @@ basic_auth { secret = "users" }`))
 			return m.dial(ctx, network, net.JoinHostPort(m.hosts.Address(2), port))
 		},
 	}}
-	for _, host := range []string{"b.example", "x.b.example", "y.c.example", "shop.example"} {
+	for _, host := range []string{"b.example", "x.apps.b.example", "x.b.example", "y.c.example", "shop.example"} {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+host+"/?a=1", http.NoBody)
 		failOn(t, err)
 		req.SetBasicAuth("ann", "one")
@@ -156,9 +158,10 @@ basic_auth { secret = "users" }`))
 		t.Errorf("the zone has %v, want only the record that it had before", left)
 	}
 
-	s.must(0, "apply", "-yes", "-detach", declare("bad", `hosts = ["wrong.b.example", "*.d.example"]`))
-	s.until("the reasons of both failures", func() bool {
+	s.must(0, "apply", "-yes", "-detach", declare("bad", `hosts = ["wrong.b.example", "*.d.example", "alias.b.example"]`))
+	s.until("the reasons of the failures", func() bool {
 		out := s.must(0, "status")
-		return strings.Contains(out, "refuses the key instar. (BADSIG)") && strings.Contains(out, "dns block for d.example")
+		return strings.Contains(out, "refuses the key instar. (BADSIG)") && strings.Contains(out, "dns block for d.example") &&
+			strings.Contains(out, "has a CNAME with this name")
 	})
 }

@@ -37,30 +37,59 @@ func (s *dnsSolver) sendUpdate(ctx context.Context, name, value string, add bool
 		update.Remove(record)
 	}
 	answer, err := s.exchange(ctx, key, update)
-	if err == nil && answer.Rcode != dns.RcodeSuccess {
+	if err != nil {
+		return err
+	}
+	if answer.Rcode != dns.RcodeSuccess {
 		return fmt.Errorf("%s answers %s: it must be the primary of the zone %s, and let the key %s update TXT records",
 			s.Server, dns.RcodeToString[answer.Rcode], zone, key.name)
 	}
-	return err
+	if !add {
+		return nil
+	}
+	return s.readBack(ctx, key, name)
 }
+
+// readBack checks that the server has not ignored an update, as it does without an error if the name has a CNAME.
+// Before the update, the CNAME of a wildcard would look the same.
+func (s *dnsSolver) readBack(ctx context.Context, key tsigKey, name string) error {
+	answer, err := s.query(ctx, key, name, dns.TypeTXT)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(answer.Answer, isAlias) {
+		return fmt.Errorf(`%s has a CNAME with this name: remove it, or use dns "command"`, s.Server)
+	}
+	return nil
+}
+
+func isAlias(record dns.RR) bool { return record.Header().Rrtype == dns.TypeCNAME }
 
 // findZone asks the server for the zone of a name, because the configured domain may be only a part of one.
 func (s *dnsSolver) findZone(ctx context.Context, key tsigKey, name string) (string, error) {
-	question := new(dns.Msg).SetQuestion(name, dns.TypeSOA)
-	question.RecursionDesired = false
-	answer, err := s.exchange(ctx, key, question)
-	if err != nil {
-		return "", err
-	}
-	for _, record := range slices.Concat(answer.Answer, answer.Ns) {
-		switch record.(type) {
-		case *dns.CNAME: // the server would ignore the update without an error
-			return "", fmt.Errorf(`%s has a CNAME with this name: remove it, or use dns "command"`, s.Server)
-		case *dns.SOA:
-			return record.Header().Name, nil
+	for _, label := range dns.Split(name) {
+		answer, err := s.query(ctx, key, name[label:], dns.TypeSOA)
+		if err != nil {
+			return "", err
 		}
+		if slices.ContainsFunc(answer.Answer, isAlias) {
+			continue // the answer is about the target of the alias; the parent of the name has the same zone
+		}
+
+		for _, record := range slices.Concat(answer.Answer, answer.Ns) {
+			if record.Header().Rrtype == dns.TypeSOA {
+				return record.Header().Name, nil
+			}
+		}
+		break
 	}
 	return dns.Fqdn(s.zone), nil // a hidden primary may refuse queries
+}
+
+func (s *dnsSolver) query(ctx context.Context, key tsigKey, name string, recordType uint16) (*dns.Msg, error) {
+	question := new(dns.Msg).SetQuestion(name, recordType)
+	question.RecursionDesired = false
+	return s.exchange(ctx, key, question)
 }
 
 // exchange signs and sends a message.
