@@ -3,12 +3,14 @@ package proxy_test
 import (
 	"io"
 	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // The conformance suite checks the filters with GET in HTTP/1.1. These tests add HTTP/2, bodies and upgrades.
@@ -103,4 +105,69 @@ func TestFiltersInUpgradesAndTheStateFile(t *testing.T) {
 	r.route.Filters = nil
 	r.apply()
 	wantFormat("1")
+}
+
+func TestAuthServerBehindARoute(t *testing.T) {
+	t.Parallel()
+	r, auth := newRig(t), newRig(t)
+	auth.driver, auth.route.ID = r.driver, "auth"
+	auth.serve(func(w http.ResponseWriter, req *http.Request) {
+		w.Header().Set("Mark", req.Header.Get("Instar-Forward-Auth"))
+		w.WriteHeader(http.StatusUnauthorized)
+		for _, name := range []string{"Method", "Host", "Uri", "For"} {
+			_, _ = io.WriteString(w, req.Header.Get("X-Forwarded-"+name)+" ")
+		}
+	})
+	r.route.Filters = &sdk.Filters{ForwardAuth: &sdk.ForwardAuth{URL: auth.url("/")}}
+	r.apply()
+
+	resp, err := client(t).Post(r.url("/page?a"), "text/plain", http.NoBody)
+	if got, want := text(t, resp, err), "POST "+r.route.Listen+" /page?a 127.0.0.1 "; got != want {
+		t.Errorf("the server learns %q, want %q", got, want)
+	}
+
+	got := auth.raw("GET / HTTP/1.0\r\nX-Forwarded-Uri: /chosen\r\nInstar-Forward-Auth: " + resp.Header.Get("Mark") +
+		"\r\n\r\n")
+	if strings.Contains(got, "/chosen") || !strings.Contains(got, "401") {
+		t.Errorf("a client that knows the mark gets %q", got)
+	}
+}
+
+func TestHeldRequestMeetsNewGuard(t *testing.T) {
+	t.Parallel()
+	for _, c := range []*http.Client{client(t), h2client(t)} {
+		for _, test := range []struct {
+			id, path, network string
+			want              int
+		}{
+			{"web", "", "10.0.0.0/8", 403},
+			{"admin", "/admin", "10.0.0.0/8", 403},
+			{"web", "", "127.0.0.0/8", 200},
+			{"admin", "/admin", "127.0.0.0/8", 200},
+		} {
+			r, status := newRig(t), make(chan int, 1)
+			r.serve(func(http.ResponseWriter, *http.Request) {})
+			if err := r.driver.Hold(t.Context(), "web", sdk.HoldLimits{Timeout: r.route.Drain}); err != nil {
+				t.Fatal(err)
+			}
+			go func() {
+				defer close(status)
+				if resp, err := c.Post(r.url("/admin"), "text/plain", strings.NewReader("body")); err == nil {
+					_ = resp.Body.Close()
+					status <- resp.StatusCode
+				}
+			}()
+			waittest.Until(t, "the request is held", func() bool { return r.observe().Held == 1 })
+
+			r.route.ID, r.route.Path = test.id, test.path
+			r.route.Filters = &sdk.Filters{Allow: []netip.Prefix{netip.MustParsePrefix(test.network)}}
+			r.apply(r.route.Pools...)
+			if err := r.driver.Release(t.Context(), "web"); err != nil {
+				t.Fatal(err)
+			}
+			if got := <-status; got != test.want {
+				t.Errorf("%+v: status %d", test, got)
+			}
+		}
+	}
 }

@@ -23,7 +23,7 @@ const (
 // authTransport follows no redirects, and uses no proxy of the environment.
 var authTransport = &http.Transport{
 	MaxIdleConnsPerHost: 64, IdleConnTimeout: 30 * time.Second, DisableCompression: true,
-	MaxResponseHeaderBytes: 64 << 10,
+	MaxResponseHeaderBytes: 64 << 10, DialContext: dialServer,
 }
 
 func askServer(f *sdk.Filters) step {
@@ -104,7 +104,7 @@ func describeRequest(p *Passage) http.Header {
 	}
 	// The server's rules name hosts, so it gets the spelling that has selected the route.
 	host := strings.Replace(strings.TrimSuffix(strings.ToLower(string(p.Request.Host)), "."), ".:", ":", 1)
-	h.Set(authMark, "1")
+	h.Set(authMark, ownMark)
 	h.Set("X-Forwarded-Method", string(p.Request.Method))
 	h.Set("X-Forwarded-Proto", p.Scheme)
 	h.Set("X-Forwarded-Host", host)

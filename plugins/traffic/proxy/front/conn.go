@@ -233,6 +233,12 @@ func (c *conn) serveRequest() bool {
 		c.x.beginEntry(&c.peer, &c.req)
 		defer c.x.endEntry(c.settings.AccessLog)
 	}
+	return c.dispatch()
+}
+
+// dispatch gives the request to its route.
+func (c *conn) dispatch() bool {
+	rules := c.listener.rules.Load()
 	r, unrouted := c.listener.find(&c.req)
 	if r == nil {
 		return c.refuse(unrouted)
@@ -242,12 +248,12 @@ func (c *conn) serveRequest() bool {
 		return c.refuse(noPreview)
 	}
 	defer c.x.flight.Reset()
-	return c.pass(r, ask)
+	return c.pass(rules, r, ask)
 }
 
 // pass sends the request to an endpoint and returns its answer to the client. It tries another endpoint if the first
 // one has certainly not received the request.
-func (c *conn) pass(r *route.Route, ask route.ClaimOptions) bool {
+func (c *conn) pass(rules *Rules, r *route.Route, ask route.ClaimOptions) bool {
 	options := r.Options()
 	refused := c.x.runFilter(r, options.Filter, &c.peer, &c.req)
 	if refused != nil {
@@ -275,9 +281,14 @@ func (c *conn) pass(r *route.Route, ask route.ClaimOptions) bool {
 			// The route may have been replaced since the look-up.
 			next, _ := c.listener.find(&c.req)
 			if errors.Is(err, route.ErrGone) && next != nil && next != r {
-				return c.pass(next, ask)
+				return c.pass(rules, next, ask)
 			}
 			return c.refuse(c.x.withPages(refusal(err)))
+		}
+		if repeats == 0 && c.listener.isRerouted(&c.req, rules, r, options) {
+			c.x.takeBack()
+			c.x.flight.Reset()
+			return c.dispatch()
 		}
 		p.begin(options)
 		if whole {

@@ -192,6 +192,7 @@ func (s *stream) serve(settings *Settings) {
 	defer s.x.flight.Reset()
 	var filtered *route.Route // a repeated request must not count twice
 	for repeats := 0; ; repeats++ {
+		rules := s.listener.rules.Load()
 		r, unrouted := s.listener.find(&s.req)
 		if r == nil {
 			unrouted.write(s.w)
@@ -216,6 +217,12 @@ func (s *stream) serve(settings *Settings) {
 			}
 			s.x.withPages(refusal(err)).write(s.w)
 			return
+		}
+		if s.listener.isRerouted(&s.req, rules, r, options) {
+			s.x.takeBack()
+			s.x.flight.Reset()
+			filtered = nil
+			continue
 		}
 		s.send(empty, options)
 		err := s.receive(options)

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/instarhq/instar/plugins/traffic/proxy/filter"
 	"github.com/instarhq/instar/plugins/traffic/proxy/http1"
 	"github.com/instarhq/instar/plugins/traffic/trusted"
 )
@@ -14,6 +15,7 @@ const RevisionHeader = "Instar-Revision"
 
 // peer has the data about a client that the proxy sends to endpoints.
 type peer struct {
+	address string // with the port
 	ip      string
 	trusted bool // a proxy whose own forwarding fields are believed
 	secure  bool
@@ -22,7 +24,7 @@ type peer struct {
 func (p *peer) setAddress(address string, settings *Settings) {
 	if addr, err := netip.ParseAddrPort(address); err == nil {
 		ip := addr.Addr().Unmap().WithZone("")
-		p.ip, p.trusted = ip.String(), settings.trusts(ip)
+		p.address, p.ip, p.trusted = address, ip.String(), settings.trusts(ip)
 	}
 }
 
@@ -40,6 +42,8 @@ func (p *peer) appendRequest(dst []byte, r *http1.Request) []byte {
 	dst = append(dst, r.Target...)
 	dst = append(dst, " HTTP/1.1\r\n"...)
 	dst = http1.AppendField(dst, []byte("Host"), r.Host)
+	isQuestion := filter.IsOwnQuestion(r, p.address)
+	isTrusted := p.trusted || isQuestion
 	var before []byte // X-Forwarded-For of a trusted proxy
 	var proto, host, realIP bool
 	for i := range r.Fields {
@@ -48,7 +52,7 @@ func (p *peer) appendRequest(dst []byte, r *http1.Request) []byte {
 		case http1.KindOther:
 			dst = http1.AppendField(dst, f.Name, f.Value)
 		case http1.KindForwardedFor:
-			if p.trusted && len(f.Value) > 0 {
+			if isTrusted && len(f.Value) > 0 {
 				if before != nil {
 					before = append(append(before[:len(before):len(before)], ", "...), f.Value...)
 				} else {
@@ -56,7 +60,7 @@ func (p *peer) appendRequest(dst []byte, r *http1.Request) []byte {
 				}
 			}
 		case http1.KindForwarded, http1.KindDeclared:
-			if p.trusted || f.Kind == http1.KindDeclared {
+			if isTrusted || f.Kind == http1.KindDeclared {
 				if f.Kind != http1.KindDeclared || len(f.Value) > 0 {
 					dst = http1.AppendField(dst, f.Name, f.Value)
 				}
@@ -72,10 +76,15 @@ func (p *peer) appendRequest(dst []byte, r *http1.Request) []byte {
 		}
 	}
 	dst = append(dst, "X-Forwarded-For: "...)
-	if before != nil {
-		dst = append(append(dst, before...), ", "...)
+	switch {
+	case before == nil:
+		dst = append(dst, p.ip...)
+	case isQuestion:
+		dst = append(dst, before...)
+	default:
+		dst = append(append(append(dst, before...), ", "...), p.ip...)
 	}
-	dst = append(append(dst, p.ip...), "\r\n"...)
+	dst = append(dst, "\r\n"...)
 	if !proto {
 		dst = append(append(append(dst, "X-Forwarded-Proto: "...), p.proto()...), "\r\n"...)
 	}

@@ -87,6 +87,19 @@ func (l *Listener) find(r *http1.Request) (*route.Route, *answer) {
 	return rules.Table.Find(r.Host, r.Path), noRoute
 }
 
+// isRerouted reports whether a request has another route or other filters than it had by earlier rules. A request that
+// was held must not reach a new revision with the guards of the old one.
+func (l *Listener) isRerouted(req *http1.Request, earlier *Rules, r *route.Route, options *route.Options) bool {
+	if r.Options().Filter != options.Filter {
+		return true
+	}
+	if l.rules.Load() == earlier {
+		return false
+	}
+	next, _ := l.find(req)
+	return next != r
+}
+
 // Socket returns the listening socket, to be handed to another process.
 func (l *Listener) Socket() *net.TCPListener { return l.ln }
 
