@@ -161,7 +161,8 @@ basic_auth { secret = "users" }`))
 	s.must(0, "apply", "-yes", "-detach", declare("bad", `hosts = ["wrong.b.example", "*.d.example", "alias.b.example"]`))
 	s.until("the reasons of the failures", func() bool {
 		out := s.must(0, "status")
-		return strings.Contains(out, "refuses the key instar. (BADSIG)") && strings.Contains(out, "dns block for d.example") &&
+		return strings.Contains(out, "refuses the key instar. (BADSIG)") &&
+			strings.Contains(out, "dns block for d.example") &&
 			strings.Contains(out, "has a CNAME with this name")
 	})
 }

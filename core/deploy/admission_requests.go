@@ -3,9 +3,9 @@ package deploy
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/routeset"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
 )
@@ -47,9 +47,9 @@ func (t requestTable) losers(taker spec.OwnedRoute, without bool) (losers []spec
 		return nil
 	}
 	paths := []string{route.Path}
-	for _, wider := range matchingHosts(route.Host)[1:] { // a host takes precedence over any path
+	for _, wider := range routeset.MatchingHosts(route.Host)[1:] { // a host takes precedence over any path
 		for _, other := range l.byHost[wider] {
-			if isBelow(other.Route.Path, route.Path) {
+			if routeset.IsBelow(other.Route.Path, route.Path) {
 				paths = append(paths, other.Route.Path)
 			}
 		}
@@ -71,18 +71,13 @@ func (t requestTable) losers(taker spec.OwnedRoute, without bool) (losers []spec
 	return losers
 }
 
-// matchingHosts returns the hosts of the routes that can get the requests for a host, by precedence.
-func matchingHosts(host string) []string {
-	return slices.Compact([]string{host, core.WildcardOf(host), ""})
-}
-
 // find returns the route that gets a request at a target, as traffic drivers choose it. Of two equal routes it prefers
 // that of service.
 func (l *sharedListener) find(target string, request hostPath, service string, without bool) (found spec.OwnedRoute) {
-	for _, host := range matchingHosts(request.host) {
+	for _, host := range routeset.MatchingHosts(request.host) {
 		for _, other := range l.byHost[host] {
 			route, own := other.Route, other.Service == service
-			if own && without || route.Target != "" && route.Target != target || !isBelow(request.path, route.Path) {
+			if own && without || route.Target != "" && route.Target != target || !routeset.IsBelow(request.path, route.Path) {
 				continue
 			}
 			if found.Route == nil || len(route.Path) > len(found.Route.Path) || own && route.Path == found.Route.Path {
@@ -107,17 +102,11 @@ func (t requestTable) keepers(claim spec.OwnedRoute) (keepers []spec.OwnedRoute)
 	for _, other := range l.byHost[route.Host] {
 		meets := other.Route.Target == route.Target || other.Route.Target == "" || route.Target == ""
 		if other.Service != claim.Service && meets && other.Route.Path != route.Path &&
-			isBelow(other.Route.Path, route.Path) {
+			routeset.IsBelow(other.Route.Path, route.Path) {
 			keepers = append(keepers, other)
 		}
 	}
 	return keepers
-}
-
-// isBelow reports whether a route with the path prefix matches a path.
-func isBelow(path, prefix string) bool {
-	rest, found := strings.CutPrefix(path, prefix)
-	return found && (rest == "" || rest[0] == '/')
 }
 
 // requestsText describes the requests of a route: "shop.example/login on :443".
@@ -150,6 +139,10 @@ func checkTakenRequests(r state.Reader, p *proposal, claims []spec.OwnedRoute) e
 			}
 			p.warn(claim.Service, "route %s takes the requests for %s from service %s",
 				claim.Route.Name, requestsText(claim.Route), loser.Service)
+			if s := p.desiredSpec(r, claim.Service); len(s.Rollout.Smoke) > 0 && !claim.Route.HasAddressOf(loser.Route) {
+				p.warn(claim.Service, "the requests that it takes from service %s may get 503 during its smoke checks",
+					loser.Service)
+			}
 		}
 		for _, keeper := range table.keepers(claim) {
 			p.warn(claim.Service, "route %s does not get the requests for %s: service %s has them",

@@ -8,6 +8,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
+	"github.com/instarhq/instar/core/decide/routeset"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
 )
@@ -20,6 +21,8 @@ func checkRoutes(r state.Reader, p *proposal) error {
 	if len(claims) == 0 {
 		return nil
 	}
+	p.warnOfRoutes(r)
+
 	current := currentRoutes(r, p)
 	kept, err := handOver(r, p, claims, current)
 	if err != nil {
@@ -151,14 +154,8 @@ func ownedRoutes(service string, s *core.Spec) (routes []spec.OwnedRoute) {
 }
 
 // previewRoutes returns the routes that the planner derives for a preview host.
-func previewRoutes(service string, s *core.Spec, host string) (routes []spec.OwnedRoute) {
-	for _, route := range core.MainRoutes(s.Routes) {
-		if host != "" && route.Protocol == core.ProtocolHTTP {
-			route.Name, route.Host = core.PreviewRouteName(route.BlockName()), host
-			routes = append(routes, spec.OwnedRoute{Service: service, Route: &route})
-		}
-	}
-	return routes
+func previewRoutes(service string, s *core.Spec, host string) []spec.OwnedRoute {
+	return ownedRoutes(service, &core.Spec{Routes: routeset.ForPreview(s.Routes, host)})
 }
 
 // currentRoutes returns the routes that are stored, desired, or can be in effect again. The desired routes of services
@@ -345,8 +342,7 @@ func hasVolumeData(r state.Reader, service string) bool {
 func (p *proposal) warnOfSmoke(r state.Reader, claim spec.OwnedRoute) {
 	isChecked := func(check core.SmokeCheck) bool { return check.Route == claim.Route.Name }
 	if s := p.desiredSpec(r, claim.Service); s != nil && slices.ContainsFunc(s.Rollout.Smoke, isChecked) {
-		p.warn(claim.Service, "its smoke checks do not run in this rollout: route %s gets its address only at the switch",
-			claim.Route.Name)
+		p.warn(claim.Service, noSmokeWarning, claim.Route.Name)
 	}
 }
 

@@ -44,7 +44,7 @@ type Change struct {
 // A plan passes them all. Something new that every change needs is a new step here, or a new entry in rules.
 var (
 	stageComplete = stage{
-		authorize, normalise, checkNewAddresses, checkUsers, pinArtifacts, pinUploads, askDrivers, findSignatures,
+		authorize, normalise, checkNewAddresses, pinArtifacts, pinUploads, checkUsers, askDrivers, findSignatures,
 		sealValues,
 	}
 	stagePlan  = stage{planDeclaredSecrets, planServices, checkExpected, planEnvironments}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/routeset"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
 )
@@ -259,22 +260,24 @@ func (c *copier) mounts(s *core.Spec) error {
 
 // routes gives the routes of the copy names and hosts of their own. TCP routes have no host, so the copy has none.
 func (c *copier) routes(s *core.Spec) {
-	s.Routes = slices.DeleteFunc(s.Routes, func(r core.RouteSpec) bool { return r.Protocol != core.ProtocolHTTP })
-	names := map[string]string{}
-	for _, r := range s.Routes {
-		names[r.Name] = c.named(r.BlockName())
+	copied := routeset.Copy{Name: c.asked.As, Host: c.asked.Host}
+	for _, service := range slices.Concat(c.from.Services, c.with) {
+		svc, _ := state.Services.Get(c.r, service)
+		rev, _ := state.Revisions.Get(c.r, core.RevisionID(service, svc.Active))
+		copied.Routes = append(copied.Routes, rev.Spec.Routes...)
 	}
-	s.Routes = core.MainRoutes(s.Routes)
+
+	s.Routes = copied.RoutesFor(s.Routes)
+	first := map[string]string{} // by the original's block
 	for i := range s.Routes {
-		r := &s.Routes[i]
-		host := c.asked.As + "." + cmp.Or(r.Host, "localhost")
-		if r.HasWildcard() {
-			host = "*." + c.asked.As + r.Host[1:] // the original's wildcard does not match these hosts
-		}
-		r.Name, r.Host = names[r.Name], cmp.Or(c.asked.Host, host)
+		r, block := &s.Routes[i], s.Routes[i].BlockName()
+		r.Name = c.named(r.Name)
+		first[block] = cmp.Or(first[block], r.Name)
 	}
+
 	for i := range s.Rollout.Smoke {
-		s.Rollout.Smoke[i].Route = names[s.Rollout.Smoke[i].Route]
+		checked := core.RouteSpec{Name: s.Rollout.Smoke[i].Route}
+		s.Rollout.Smoke[i].Route = first[checked.BlockName()]
 	}
 	s.Rollout.Smoke = slices.DeleteFunc(s.Rollout.Smoke, func(check core.SmokeCheck) bool {
 		return !slices.ContainsFunc(s.Routes, func(r core.RouteSpec) bool { return r.Name == check.Route })

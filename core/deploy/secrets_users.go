@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/instarhq/instar/core"
@@ -28,6 +29,8 @@ func checkUsers(ctx context.Context, a *attempt) error {
 	}
 	for _, service := range a.Set.Services {
 		for _, pin := range service.Spec.Secrets {
+			a.warnOfCost(&service, pin.Name, declared[pin.Name].Value)
+
 			secret, _ := state.Secrets.Get(a.r, pin.Name)
 			stored, isSet := state.SecretValues.Get(a.r, core.SecretValueID(pin.Name, secret.Value))
 			isAllowed := secret.Allows(service.Name) || slices.Contains(declared[pin.Name].Services, service.Name)
@@ -42,9 +45,23 @@ func checkUsers(ctx context.Context, a *attempt) error {
 			if err != nil {
 				return err
 			}
+			a.warnOfCost(&service, pin.Name, value)
 		}
 	}
 	return nil
+}
+
+// maxQuickCost is the highest cost of bcrypt that takes about 10 ms. Each further step doubles the time.
+const maxQuickCost = 7
+
+// warnOfCost warns of hashes that stall HAProxy, which computes one for each request in the threads of all routes.
+func (a *attempt) warnOfCost(d *core.Declared, secret string, value []byte) {
+	isAffected := func(r core.RouteSpec) bool { return r.Driver == "haproxy" && r.Filters.UsersSecret() == secret }
+	if cost := htpasswd.HighestCost(value); cost > maxQuickCost && slices.ContainsFunc(d.Spec.Routes, isAffected) {
+		a.warnings[d.Name] = append(slices.Clip(a.warnings[d.Name]), fmt.Sprintf(
+			"the secret %q has a hash of cost %d, which haproxy computes for every request while its other routes wait; "+
+				"make the hashes with `htpasswd -nB -C 5 NAME`, or use the driver proxy", secret, cost))
+	}
 }
 
 // checkUsersValue refuses a value of a secret if one of some services needs users in it, and it has something else.

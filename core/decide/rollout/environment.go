@@ -253,35 +253,3 @@ func Rejoin(v View, number int, now time.Time) (Change, bool) {
 	joined.Environment = &environment
 	return Change{Service: v.Service, Ended: &joined}, true
 }
-
-// previewRoutes returns a second route for each HTTP block, with the preview host of the environment. It leads to the
-// new revision while that is verified, and at other times to the one that has the traffic.
-func (p *planner) previewRoutes(roles map[int]role, desired map[string]core.Route) (previews []core.Route) {
-	if p.v.PreviewHost == "" {
-		return nil
-	}
-	var declared, future []core.RouteSpec // a host that only the new revision has must not displace the preview
-	for _, name := range sortedKeys(desired) {
-		switch route := desired[name]; {
-		case route.Spec.Protocol != core.ProtocolHTTP || route.Spec.Link != nil || route.Removed:
-		case p.v.routeSpec(p.service.Active, name) == nil:
-			future = append(future, route.Spec)
-		default:
-			declared = append(declared, route.Spec)
-		}
-	}
-	for _, spec := range core.MainRoutes(append(declared, future...)) {
-		route := desired[spec.Name]
-		var shown []core.Pool
-		for _, pool := range route.Pools {
-			if r := roles[pool.Revision]; r.preview && len(pool.Endpoints) > 0 ||
-				pool.Revision == p.service.Active && len(shown) == 0 {
-				shown = []core.Pool{{Revision: pool.Revision, Weight: fullWeight, Endpoints: pool.Endpoints}}
-			}
-		}
-		route.Name = core.PreviewRouteName(spec.BlockName())
-		route.Spec.Name, route.Spec.Host, route.Pools = route.Name, p.v.PreviewHost, shown
-		previews = append(previews, route)
-	}
-	return previews
-}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/routeset"
 )
 
 // An address passes from one route to another when a route is renamed, or when a service gives it to another service.
@@ -16,6 +17,8 @@ import (
 type Handover struct {
 	Held  []HeldRoute
 	Heirs []Heir
+	// Neighbours are the routes of other services that serve requests which a new route of this one matches.
+	Neighbours []core.RouteSpec
 	// PlaneIDs are the ids that stored routes have taken over from their predecessors.
 	PlaneIDs map[string]bool
 }
@@ -68,45 +71,45 @@ func (p *planner) watchHeldAddresses() {
 }
 
 // isWithheld reports whether a declared route must not be written yet, because another route still has its address or
-// its listener.
-func (p *planner) isWithheld(spec *core.RouteSpec) bool {
+// its listener. lead is the leading revision.
+func (p *planner) isWithheld(spec *core.RouteSpec, lead int) bool {
 	if p.v.Handover == nil {
 		return false
 	}
 	held := p.holderOf(spec)
-	if p.v.routeSpec(p.service.Active, spec.Name) != nil {
+	if p.v.routeSpec(lead, spec.Name) != nil {
 		return held != nil && (!held.Released || p.service.Revision != p.service.Active || HasFailedServing(p.v.Rollout))
 	}
 	return held != nil ||
-		slices.ContainsFunc(p.v.spec(p.service.Active).Routes, func(r core.RouteSpec) bool { return r.Conflict(spec) != "" })
+		slices.ContainsFunc(p.v.spec(lead).Routes, func(r core.RouteSpec) bool { return r.Conflict(spec) != "" })
 }
 
-// hasWithheldSmoke reports whether a smoke check needs a route that has no preview, because it gets its address only at
-// the switch.
+// hasWithheldSmoke reports whether a smoke check needs a route that has no preview, because it gets its address or its
+// settings only at the switch.
 func (p *planner) hasWithheldSmoke(r *core.Rollout) bool {
+	shared := p.shareRoutes(p.assignRoles())
 	return slices.ContainsFunc(p.v.spec(r.To).Rollout.Smoke, func(check core.SmokeCheck) bool {
-		route := p.v.routeSpec(r.To, check.Route)
-		return route != nil && p.isWithheld(route)
+		return !routeset.CanCheck(shared, r.To, check.Route)
 	})
 }
 
 // assignPlaneIDs gives the desired routes their ids in the data planes, and notes their predecessors.
 func (p *planner) assignPlaneIDs(desired map[string]core.Route) {
-	p.predecessors = nil
-	free := p.freeRoutes(desired)
+	p.predecessors = map[string]*core.Route{}
+	moving := p.movingRoutes(desired)
+	free := slices.Concat(moving, p.freeRoutes(desired))
 	for _, name := range sortedKeys(desired) {
 		route, old := desired[name], p.storedRoute(name)
-		i := slices.IndexFunc(free, func(r *core.Route) bool { return r.Spec.HasAddressOf(&route.Spec) })
+		i := slices.IndexFunc(free, func(r *core.Route) bool {
+			return r.Spec.HasAddressOf(&route.Spec) && (isSamePlace(&r.Spec, &route.Spec) || !slices.Contains(moving, r))
+		})
 		switch {
 		case i >= 0 && (old == nil || old.Removed || !old.Spec.HasAddressOf(&route.Spec)):
-			if p.predecessors == nil {
-				p.predecessors = map[string]*core.Route{}
-			}
 			p.predecessors[name], route.PlaneID = free[i], free[i].DataPlaneID()
 			free = slices.Delete(free, i, i+1)
-		case old != nil:
+		case old != nil && !slices.Contains(moving, &old.Route):
 			route.PlaneID = old.PlaneID
-		case p.v.Handover != nil && p.v.Handover.PlaneIDs[name]:
+		case old != nil, p.v.Handover != nil && p.v.Handover.PlaneIDs[name]:
 			route.PlaneID = fmt.Sprintf("%s_%d", name, p.latestGeneration()) // no name has an underscore
 		}
 		if route.PlaneID == name {
@@ -114,6 +117,39 @@ func (p *planner) assignPlaneIDs(desired map[string]core.Route) {
 		}
 		desired[name] = route
 	}
+
+	for _, old := range moving {
+		if slices.Contains(free, old) {
+			left := core.Route{
+				Format: core.Format, Name: "former." + old.DataPlaneID(), Service: old.Service, Spec: old.Spec,
+				PlaneID: old.DataPlaneID(), Removed: true,
+			}
+			left.Spec.Name = left.Name
+			desired[left.Name], p.predecessors[left.Name] = left, old
+		}
+	}
+}
+
+// movingRoutes returns the stored routes that get another address, and leave their id at the old one. If / and /admin
+// each moved to another host in one step, either order would leave /admin to the open route at one of the hosts.
+func (p *planner) movingRoutes(desired map[string]core.Route) (moving []*core.Route) {
+	if p.v.Handover == nil || max(len(desired), len(p.v.Routes)) == 1 {
+		return nil
+	}
+
+	for i := range p.v.Routes {
+		old := &p.v.Routes[i].Route
+		next, stays := desired[old.Name]
+		if !stays || isSamePlace(&old.Spec, &next.Spec) || p.isRestored(old.Generation) {
+			continue
+		}
+
+		canCoexist := old.Spec.Link == nil && old.Spec.Conflict(&next.Spec) == ""
+		if canCoexist && old.Spec.Protocol == core.ProtocolHTTP {
+			moving = append(moving, old)
+		}
+	}
+	return moving
 }
 
 // freeRoutes returns the stored routes that a desired route may replace.
@@ -171,14 +207,32 @@ func (p *planner) clearListeners(desired map[string]core.Route) {
 		if !stays || isSamePlace(&old.Spec, &next.Spec) || old.Removed && p.routeLag(old) == "" {
 			continue
 		}
-		for name, other := range wanted {
-			if name != old.Name && other.Spec.Listen == old.Spec.Listen && other.Spec.Conflict(&old.Spec) != "" {
-				removed := old.Route
-				removed.Pools, removed.Removed = nil, true
-				desired[old.Name] = removed
-			}
+		if next.DataPlaneID() == old.DataPlaneID() && (blocksAny(old, wanted) || p.losesGuard(old, &next, wanted)) {
+			removed := old.Route
+			removed.Pools, removed.Removed = nil, true
+			desired[old.Name] = removed
 		}
 	}
+}
+
+// blocksAny reports whether a stored route conflicts with another wanted route of its listener.
+func blocksAny(old *Route, wanted map[string]core.Route) bool {
+	for name, other := range wanted {
+		isRival := name != old.Name && !other.Removed && other.Spec.Listen == old.Spec.Listen
+		if isRival && other.Spec.Conflict(&old.Spec) != "" {
+			return true
+		}
+	}
+	return false
+}
+
+// losesGuard reports whether a guarded route must leave before a wider route can change, for example to TLS.
+func (p *planner) losesGuard(old *Route, next *core.Route, wanted map[string]core.Route) bool {
+	return slices.ContainsFunc(p.v.Routes, func(r Route) bool {
+		guardsPart := routeset.IsGuarded(&r.Spec) && routeset.Shadows(&r.Spec, &old.Spec)
+		leaves := wanted[r.Name].Spec.Listen != next.Spec.Listen
+		return guardsPart && leaves && r.Spec.Conflict(&next.Spec) != ""
+	})
 }
 
 // isSamePlace reports whether two routes conflict with the same other routes.

@@ -29,7 +29,7 @@ func (p *planner) planRoutes(roles map[int]role) {
 		if predecessor := p.predecessors[name]; predecessor != nil {
 			route.Generation = max(route.Generation, predecessor.Generation)
 			p.markUnlisted(predecessor, &route)
-			if predecessor.Name != name {
+			if _, stays := desired[predecessor.Name]; !stays {
 				p.out.RemoveRoutes = append(p.out.RemoveRoutes, predecessor.Name)
 			}
 		}
@@ -89,43 +89,11 @@ func (p *planner) storedRoute(name string) *Route {
 // declares, and all other stored ones as removed.
 func (p *planner) desiredRoutes(roles map[int]role) map[string]core.Route {
 	desired := map[string]core.Route{}
-	active := p.service.Active // its declaration of a route counts
 	noneServes := !p.hasServing(roles)
-	for _, revision := range sortedKeys(roles) {
-		r := roles[revision]
-		if !r.pooled {
-			continue
-		}
-		for i := range p.v.spec(revision).Routes {
-			spec := &p.v.spec(revision).Routes[i]
-			route, found := desired[spec.Name]
-			if !found {
-				if revision != active && !r.preview && p.v.routeSpec(active, spec.Name) == nil {
-					continue // only an old revision declares it: a rollback would write it again
-				}
-				route = core.Route{Format: core.Format, Name: spec.Name, Service: p.service.Name}
-			}
-			if !found || revision == active {
-				route.Spec, route.Users = *spec, p.v.spec(revision).UsersPin(spec)
-			}
-			route.Pools = append(route.Pools, core.Pool{
-				Revision: revision, Preview: r.preview, Endpoints: p.endpoints(revision, r.serves && noneServes, spec),
-			})
-			desired[spec.Name] = route
-		}
+	for _, shared := range p.shareRoutes(roles) {
+		desired[shared.Spec.Name] = p.newRoute(&shared, p.poolsOf(&shared, roles, noneServes))
 	}
-	for name, route := range desired {
-		if p.isWithheld(&route.Spec) {
-			delete(desired, name)
-			continue
-		}
-		route.Pools = p.setWeights(route.Pools, roles)
-		route.Hold = p.holdOf(&route)
-		route.Sticky = p.stickyOf(&route)
-		route.Maintenance = p.service.Maintenance && route.Spec.ShowsMaintenance()
-		desired[name] = route
-	}
-	for _, route := range slices.Concat(p.pinnedLinks(), p.previewRoutes(roles, desired)) {
+	for _, route := range slices.Concat(p.pinnedLinks(), p.previewRoutes(roles)) {
 		desired[route.Name] = route
 	}
 	p.addEmptyLinks(desired)

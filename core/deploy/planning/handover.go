@@ -6,6 +6,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
+	"github.com/instarhq/instar/core/decide/routeset"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -15,7 +16,7 @@ func readHandover(r state.Reader, v *rollout.View) *rollout.Handover {
 	if !state.HasLevel(r, core.LevelGuards) {
 		return nil
 	}
-	h := &rollout.Handover{}
+	h := &rollout.Handover{Neighbours: readNeighbours(r, v)}
 	if missing := missingRoutes(v); len(missing) > 0 {
 		h.PlaneIDs = map[string]bool{}
 		for _, route := range state.Routes.All(r) {
@@ -36,6 +37,31 @@ func readHandover(r state.Reader, v *rollout.View) *rollout.Handover {
 		}
 	}
 	return h
+}
+
+// readNeighbours returns the routes of other services that serve, and lose requests to a route that the desired
+// revision adds.
+func readNeighbours(r state.Reader, v *rollout.View) (neighbours []core.RouteSpec) {
+	active, desired := v.Specs[v.Service.Active], v.Specs[v.Service.Revision]
+	if desired == nil || v.Service.Active == v.Service.Revision {
+		return nil
+	}
+
+	added := slices.DeleteFunc(slices.Clone(desired.Routes), func(route core.RouteSpec) bool {
+		return route.Host+route.Path == "" || active != nil && rollout.DeclaresAddress(active, &route)
+	})
+	if len(added) == 0 {
+		return nil
+	}
+
+	for _, route := range state.Routes.All(r) {
+		serves := slices.ContainsFunc(route.Pools, func(p core.Pool) bool { return p.Weight > 0 })
+		takes := func(s core.RouteSpec) bool { return routeset.Shadows(&s, &route.Spec) }
+		if route.Service != v.Service.Name && serves && slices.ContainsFunc(added, takes) {
+			neighbours = append(neighbours, route.Spec)
+		}
+	}
+	return neighbours
 }
 
 // missingRoutes returns the declared routes of a view that are not stored with their address, or lack their preview
@@ -67,7 +93,7 @@ func givenRoutes(v *rollout.View) (given []core.RouteSpec) {
 		desired = &core.Spec{}
 	}
 	add := func(route *core.RouteSpec) {
-		isDerived := strings.Contains(route.Name, ".")
+		isDerived := strings.Contains(route.BlockName(), ".")
 		if !isDerived && !rollout.DeclaresAddress(desired, route) {
 			given = append(given, *route)
 		}
@@ -95,7 +121,7 @@ func declaresAddress(r state.Reader, svc *core.Service, revision int, address *c
 func isReleased(r state.Reader, route *core.Route) bool {
 	svc, _ := state.Services.Get(r, route.Service)
 	newest, _ := state.Rollouts.Get(r, core.RolloutID(svc.Name, svc.Rollouts))
-	if strings.Contains(route.Name, ".") { // a preview route, which no revision declares
+	if strings.Contains(route.Spec.BlockName(), ".") { // a preview route, which no revision declares
 		return route.Removed
 	}
 	isLeaving := svc.Deleting || state.AwaitsPrune(r, svc.Name)

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/instarhq/instar/sdk"
@@ -47,6 +48,16 @@ func Parse(data []byte) (map[string]string, error) {
 		return nil, sdk.InvalidConfig("basic_auth", "the secret has no user; make one with `htpasswd -nB NAME`")
 	}
 	return users, nil
+}
+
+// HighestCost returns the highest cost of the hashes in a text, or 0 if it is not valid.
+func HighestCost(data []byte) (highest int) {
+	users, _ := Parse(data)
+	for _, hash := range users {
+		cost, _ := strconv.Atoi(strings.Split(hash, "$")[2])
+		highest = max(highest, cost)
+	}
+	return highest
 }
 
 // Check returns an error if filters name a file of users that exists and is not valid. f may be nil.
