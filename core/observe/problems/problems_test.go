@@ -115,6 +115,7 @@ func TestWhatIsAProblem(t *testing.T) {
 		{"few errors", "", func(w *world) { w.answers(9, 9) }},
 		{"rare errors", "", func(w *world) { w.answers(1000, 50) }},
 		{"many errors", "warning requests_fail", func(w *world) { w.answers(100, 20) }},
+		{"requests to a stopped service", "", func(w *world) { w.service.Count = 0; w.answers(100, 100) }},
 		{"task failed", "warning task_failed", func(w *world) { w.task.LastFailure = noon }},
 		{"task missed", "warning task_missed", func(w *world) { w.task.LastMissed = noon }},
 		{"task succeeded since", "", func(w *world) { w.task.LastFailure = noon.Add(-2 * time.Hour) }},

@@ -73,7 +73,11 @@ func certificateFileRisks(v *state.View, reports []hosts.Report, now time.Time) 
 
 // requestRisks returns the services that answer many requests with errors, whatever their health checks say.
 func requestRisks(v *state.View, reports []hosts.Report) (out []core.Risk) {
-	for name := range state.Services.All(v) {
+	for name, svc := range state.Services.All(v) {
+		if svc.Count == 0 {
+			continue // it was stopped, so its routes must fail
+		}
+
 		var total, failed float64
 		for i := range reports {
 			total, failed = total+reports[i].Requests[name].Total, failed+reports[i].Requests[name].Failed
