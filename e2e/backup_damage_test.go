@@ -11,7 +11,6 @@ import (
 
 	"github.com/instarhq/instar/e2e/lab"
 	"github.com/instarhq/instar/e2e/need"
-	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/e2e/soak"
 )
 
@@ -98,9 +97,7 @@ func TestBackupIsRestoredExactlyOrWarns(t *testing.T) {
 
 func TestBackupInitNamesEachNodeWithAnUnfitRestic(t *testing.T) {
 	soak.Only(t)
-	need.Root(t)
 	t.Parallel()
-	need.Processor(t)
 	old := t.TempDir()
 	failOn(t, os.WriteFile(filepath.Join(old, "restic"), []byte("#!/bin/sh\necho restic 0.12.1\n"), 0o700))
 	enter := func(hosts *lab.Lab, host int, command []string) []string {
@@ -109,7 +106,7 @@ func TestBackupInitNamesEachNodeWithAnUnfitRestic(t *testing.T) {
 		}
 		return hosts.Enter(host, command)
 	}
-	m, ctx := newMembersBy(t, built.bin, enter, func(*node.ClusterOptions) {})
+	m, ctx := newMembersBy(t, built.bin, enter)
 
 	repository, password := resticPlace(t)
 	for _, name := range m.Names[1:] {

@@ -50,23 +50,49 @@ var idPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
 // Snapshots returns the snapshots with a tag. If some snapshot cannot be read, it returns the others, and an error with
 // ErrUnreadable (I16). restic itself omits such a snapshot, and exits with 0.
 func (r *Repository) Snapshots(ctx context.Context, tag string) ([]Snapshot, error) {
-	ids, err := r.SnapshotIDs(ctx)
+	all, unread, err := r.readSnapshots(ctx)
+	if r.evictSnapshots(unread) {
+		all, unread, err = r.readSnapshots(ctx)
+		r.evictSnapshots(unread)
+	}
 	if err != nil {
 		return nil, err
 	}
-	all, err := readJSON[[]Snapshot](ctx, r, "snapshots")
+
+	tagged := slices.DeleteFunc(all, func(s Snapshot) bool { return !slices.Contains(s.Tags, tag) })
+	return tagged, r.checkDeleted(ctx, unread)
+}
+
+// readSnapshots returns the snapshots that restic can read, and the ids of the others.
+func (r *Repository) readSnapshots(ctx context.Context) (all []Snapshot, unread []string, err error) {
+	ids, err := r.SnapshotIDs(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
+	}
+	all, err = readJSON[[]Snapshot](ctx, r, "snapshots")
+	if err != nil {
+		return nil, nil, err
 	}
 
 	isRead := map[string]bool{}
 	for _, s := range all {
 		isRead[s.ID] = true
 	}
-	unread := slices.DeleteFunc(ids, func(id string) bool { return isRead[id] })
+	return all, slices.DeleteFunc(ids, func(id string) bool { return isRead[id] }), nil
+}
 
-	tagged := slices.DeleteFunc(all, func(s Snapshot) bool { return !slices.Contains(s.Tags, tag) })
-	return tagged, r.checkDeleted(ctx, unread)
+// evictSnapshots deletes snapshots from the cache, and reports whether it had one. restic 0.14 keeps a damaged file
+// there, also after the store has the right one again.
+func (r *Repository) evictSnapshots(ids []string) (hadSome bool) {
+	repositories, _ := os.ReadDir(r.CacheDir) // there may be no cache
+	for _, repository := range repositories {
+		for _, id := range ids {
+			if os.Remove(filepath.Join(r.CacheDir, repository.Name(), "snapshots", id[:2], id)) == nil {
+				hadSome = true
+			}
+		}
+	}
+	return hadSome
 }
 
 // checkDeleted returns an error unless another process has just deleted the snapshots that restic did not read.
