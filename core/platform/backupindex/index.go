@@ -65,8 +65,8 @@ func ImageTags(s *core.BackupSummary, image core.Digest) []string {
 	return []string{ownTag, "cluster-id=" + s.ClusterID, "backup=" + s.Name, ImageTag(image)}
 }
 
-// Tags returns the tags of an index.
-func Tags(s *core.BackupSummary) []string {
+// summaryTags returns the tags of an index that repeat its summary.
+func summaryTags(s *core.BackupSummary) []string {
 	tags := []string{
 		ownTag, indexTag, "cluster-id=" + s.ClusterID, "backup=" + s.Name, "cluster=" + s.Cluster,
 		"time=" + s.Time.Format(time.RFC3339Nano), "bytes=" + strconv.FormatInt(s.Bytes, 10),
@@ -215,15 +215,6 @@ func (want Choice) isLackingIn(b *core.BackupSummary, parts Catalog) bool {
 
 	lacksSome := slices.ContainsFunc(b.Lacks, func(what string) bool { return strings.HasPrefix(what, name) })
 	return lacksSome && !parts.hasTag("service="+want.Service)
-}
-
-// Read returns the index of a backup.
-func Read(ctx context.Context, r *restic.Repository, name string) (core.Backup, error) {
-	c, err := ListFor(ctx, r, name)
-	if err != nil {
-		return core.Backup{}, err
-	}
-	return c.Read(ctx, r, name)
 }
 
 // Read returns the index of a backup, as WithoutLostParts describes it.

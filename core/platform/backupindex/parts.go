@@ -22,7 +22,9 @@ const imageContent = "artifacts"
 func volumeContent(id string) string { return "volume " + id }
 
 // IndexTags returns the tags of an index.
-func IndexTags(b *core.Backup) []string { return append(Tags(&b.BackupSummary), contentTags(b)...) }
+func IndexTags(b *core.Backup) []string {
+	return append(summaryTags(&b.BackupSummary), contentTags(b)...)
+}
 
 func contentTags(b *core.Backup) (tags []string) {
 	add := func(id, what string) { tags = append(tags, fmt.Sprintf("%s=%.8s:%s", partKey, id, what)) }
