@@ -16,7 +16,8 @@ func TestAChangeNamesItsEffects(t *testing.T) {
 	secret := func(number int) core.Spec {
 		return core.Spec{Secrets: []core.SecretPin{{Name: "users", Number: number}}}
 	}
-	site, admin, public := route("site", "", ""), route("admin", "", "/admin", "10.0.0.0/8"), route("css", "", "/admin/css")
+	site, admin := route("site", "", ""), route("admin", "", "/admin", "10.0.0.0/8")
+	public := route("css", "", "/admin/css")
 	login := site
 	login.Filters = &core.Filters{BasicAuth: &core.BasicAuth{}, ForwardAuth: &core.ForwardAuth{}}
 
