@@ -225,7 +225,7 @@ func (f *Feature) failoverRoutes() []route.Route {
 
 func volumeView(r state.Reader, vol core.Volume) core.VolumeView {
 	view := state.VolumeView(r, vol)
-	view.SnapshotReplaces = state.WhySnapshotReplaces(r, &view)
+	view.SnapshotReplaces = whySnapshotReplaces(r, &view)
 	return view
 }
 

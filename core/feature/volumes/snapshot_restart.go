@@ -1,19 +1,17 @@
-package state
+package volumes
 
 import (
-	"slices"
-
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk"
 )
 
-// freezingDrivers are known to report the control groups of their instances.
-var freezingDrivers = []string{"process", "docker"}
-
-// WhySnapshotReplaces predicts why the next snapshot of a volume replaces an instance; empty: no reason is known. Only
+// whySnapshotReplaces predicts why the next snapshot of a volume replaces an instance; empty: no reason is known. Only
 // the node finds out for sure, when it tries the freeze.
-func WhySnapshotReplaces(r Reader, v *core.VolumeView) string {
-	spec := ServingSpec(r, v.Volume.Service)
-	switch declared := spec.SnapshotWay(OnlyVolume(v.Volume.Name)); {
+func whySnapshotReplaces(r state.Reader, v *core.VolumeView) string {
+	spec := state.ServingSpec(r, v.Volume.Service)
+	switch declared := spec.SnapshotWay(state.OnlyVolume(v.Volume.Name)); {
 	case len(v.Instances) == 0 || v.SnapshotBy == "":
 		return ""
 	case v.SnapshotBy == core.SnapshotByRestart:
@@ -22,7 +20,7 @@ func WhySnapshotReplaces(r Reader, v *core.VolumeView) string {
 		return ""
 	case v.LastSnapshot != nil && v.LastSnapshot.Frozen:
 		return ""
-	case !slices.Contains(freezingDrivers, spec.Compute.Driver):
+	case !deploy.DriverCan(r, spec.Compute.Driver, sdk.CapFreeze):
 		return "the driver " + spec.Compute.Driver + " is not known to support a freeze"
 	case v.LastSnapshot != nil && v.LastSnapshot.NotFrozen != "":
 		return "it could not be frozen for the last snapshot"
