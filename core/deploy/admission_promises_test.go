@@ -18,7 +18,7 @@ func TestPlanNamesWhatADriverCannotKeep(t *testing.T) {
 		volume       core.VolumeSpec
 		want         string
 	}{
-		"all is kept":         {capabilities: all, volume: core.VolumeSpec{Copies: 2, Failover: core.FailoverAuto, Shared: true}},
+		"all is kept":         {capabilities: all, volume: core.VolumeSpec{Copies: 2, Failover: "auto", Shared: true}},
 		"restart is declared": {capabilities: "artifacts versions", volume: core.VolumeSpec{SnapshotBy: "restart"}},
 		"one writer":          {capabilities: all, lacks: core.Unsupported{Locks: "why"}},
 		"snapshots":           {want: "volume snapshot replaces them"},
@@ -51,6 +51,19 @@ func TestPlanNamesWhatADriverCannotKeep(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestPlanNamesAnInstanceWithoutItsVolumes(t *testing.T) {
+	p := proposal{kind: kindApply, services: []proposed{proposeSpec("db", withVolumes()), proposeSpec("b", withVolumes())}}
+	served(t).write(t, func(tx *state.Tx) {
+		state.Instances.Put(tx, "db-1", core.Instance{Format: 1, ID: "db-1", Service: "db", Node: "n1"})
+		state.Nodes.Put(tx, "n1", core.Node{Format: 1, Name: "n1", Targets: []core.Target{{Unmounted: "gone db-1"}}})
+
+		err := warnOfPromises(tx, &p)
+		if err != nil || len(p.warnings) != 1 || !strings.Contains(p.warnings["db"][0], "db-1 has not mounted") {
+			t.Errorf("got %v and %v", p.warnings, err)
+		}
+	})
 }
 
 // The test reads the sources of the drivers, because several are modules of their own.

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 
 	"github.com/instarhq/instar/e2e/node"
 )
@@ -28,13 +29,18 @@ type Hypervisor struct {
 
 // Start returns when libvirtd answers. It needs root.
 func Start(repository string) (*Hypervisor, error) {
+	return StartWrapped(repository, func(command []string) []string { return command })
+}
+
+// StartWrapped is Start with a changed command line, such as one that enters a network namespace. With the control
+// groups cpu and cpuacct, guests can be frozen.
+func StartWrapped(repository string, wrap func([]string) []string, cgroups ...string) (*Hypervisor, error) {
 	dir, err := node.TempDir()
 	if err != nil {
 		return nil, err
 	}
-	h := &Hypervisor{
-		Dir: dir, repository: repository, script: exec.Command(filepath.Join(repository, ".ci/libvirtd"), dir),
-	}
+	command := wrap(append([]string{filepath.Join(repository, ".ci/libvirtd"), dir}, cgroups...))
+	h := &Hypervisor{Dir: dir, repository: repository, script: exec.Command(command[0], command[1:]...)}
 	h.script.Stderr = os.Stderr
 	h.input, err = h.script.StdinPipe()
 	if err != nil {
@@ -72,7 +78,7 @@ func (h *Hypervisor) Stop() error {
 
 // Target returns the block for the configuration of instard.
 func (h *Hypervisor) Target() string {
-	return fmt.Sprintf("compute \"libvirt\" \"local\" {\n  socket = %q\n  storage = %q\n}\n",
+	return fmt.Sprintf("compute \"libvirt\" \"local\" {\n  socket = %q\n  storage = %q\n  address_timeout = \"20m\"\n}\n",
 		h.Dir+"/libvirt-sock", h.Dir+"/storage")
 }
 
@@ -93,6 +99,26 @@ func (h *Hypervisor) MakeImage(ctx context.Context, programs ...string) (string,
 		append([]string{dir}, programs...)...).CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("make the image: %w\n%s", err, output)
+	}
+	return dir, nil
+}
+
+// MakeDisk makes a small qcow2 disk that boots a result of MakeImage. packages is the content of its dpkg database.
+func (h *Hypervisor) MakeDisk(ctx context.Context, disk, image, packages string) error {
+	cmd := exec.CommandContext(ctx, filepath.Join(h.repository, "e2e/hypervisor/make-disk"), disk, image, KernelArgs)
+	cmd.Stdin = strings.NewReader(packages)
+	if output, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("make the disk: %w\n%s", err, output)
+	}
+	return nil
+}
+
+// MakeGuestfish returns a directory for PATH with a guestfish that needs no installed kernel.
+func (h *Hypervisor) MakeGuestfish(ctx context.Context) (string, error) {
+	dir := filepath.Join(h.Dir, "tools")
+	cmd := exec.CommandContext(ctx, filepath.Join(h.repository, "e2e/hypervisor/make-guestfish"), dir)
+	if output, err := cmd.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("prepare guestfish: %w\n%s", err, output)
 	}
 	return dir, nil
 }

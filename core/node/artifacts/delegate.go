@@ -112,8 +112,10 @@ func (x *Exchange) askWithFile(ctx context.Context, node, path string, request a
 }
 
 func readRefusal(node string, resp *http.Response) error {
-	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1024))                       // without the text, the message is only less detailed
-	code := cmp.Or(core.Code(resp.Header.Get(codeHeader)), core.CodeUnavailable) // older nodes send none
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1024)) // without the text, the message is only less detailed
+
+	// Older nodes send no code.
+	code := cmp.Or(core.Code(resp.Header.Get(codeHeader)), core.CodeUnavailable)
 	return core.Errorf(code, "node %s: %s", node, bytes.TrimSpace(text)).WithHint("%s", resp.Header.Get(hintHeader))
 }
 

@@ -316,3 +316,24 @@ func TestAdvisoriesFromAURL(t *testing.T) {
 	})
 	c.await("they have met the artifact", func(*state.View) bool { return len(c.assessment("web").Vulnerabilities) == 2 })
 }
+
+// An older scanner has passed over disks in silence, so its clean result is unknown until the next scan.
+func TestOutdatedSBOMIsUnknown(t *testing.T) {
+	c := newCluster(t)
+	c.runs("web", "")
+	c.lead()
+	c.imports("osv", advisory("CVE-1", "openssl", "3.0.2", "high"))
+	c.compared()
+
+	for _, isComplete := range []bool{false, true} {
+		c.put(func(tx *state.Tx) {
+			id := core.BillID("docker", core.DigestBytes([]byte("web")))
+			listed, _ := state.SBOMs.Get(tx, id)
+			listed.Origin, listed.By, listed.Complete = core.BillScanned, "instar-scanner 1", isComplete
+			state.SBOMs.Put(tx, id, listed)
+		})
+		c.await("the assessment follows", func(*state.View) bool {
+			return (len(c.assessment("web").Unknown) == 0) == isComplete
+		})
+	}
+}
