@@ -28,6 +28,8 @@ type DataReport struct {
 	api    *client.Client
 	tasks  map[string]bool  // that it has named
 	copies []core.DataPlace // that the plan has found to be newer
+	// followers are the copies that seemed to have what the volume has. planned are all places that the plan has seen.
+	followers, planned []core.DataPlace
 }
 
 // NewDataReport returns the report of one command.
@@ -65,12 +67,14 @@ func (r *DataReport) Read(service string) (core.ServiceData, bool) {
 func (r *DataReport) Plan(service string, from core.DataPlace) {
 	r.Note("%s gets the data of %s", volumesText(service, &from), Moment(from.Taken))
 	data, _ := r.Read(service)
+	r.planned = data.Places
 	for _, p := range newerPlaces(data, &from) {
 		switch {
 		case p.Kind == core.DataCopy && from.Kind == core.DataCopy && p.Node == from.Node:
 		case p.Kind == core.DataVolume && p.Trouble == "":
 			r.Note("what %s has now is kept as a snapshot", p.Text())
-		case p.Kind == core.DataCopy && p.Command+p.Trouble == "": // it has what the volume has
+		case p.Kind == core.DataCopy && p.Command+p.Trouble == "":
+			r.followers = append(r.followers, p)
 		case p.Kind == core.DataCopy && from.Kind != core.DataCopy:
 			r.copies = append(r.copies, p)
 			r.Warn("%s %s", newerText(&p), p.Offer())
@@ -93,9 +97,12 @@ func (r *DataReport) Result(service string, from core.DataPlace) {
 	for _, p := range newer {
 		r.Warn("%s %s", newerText(&p), p.Offer())
 	}
+	if !slices.ContainsFunc(newer, r.isJustSetAside) { // the volume was missing or empty, and its copies may not be
+		r.copies, r.followers = append(r.copies, r.followers...), nil
+	}
 	for _, p := range r.copies {
 		isListed := slices.ContainsFunc(newer, func(n core.DataPlace) bool {
-			return n.Kind == core.DataSetAside && n.Node == p.Node
+			return r.isJustSetAside(n) && n.Node == p.Node
 		})
 		if !isListed {
 			r.Warn("%s may have had newer data; `instar volume snapshot list %s` shows what its node sets aside",
@@ -120,6 +127,11 @@ func (r *DataReport) Result(service string, from core.DataPlace) {
 		data.Tasks = slices.DeleteFunc(data.Tasks, func(t core.DataTask) bool { return t.Service == service })
 	}
 	r.Tasks(data, from.Taken)
+}
+
+func (r *DataReport) isJustSetAside(p core.DataPlace) bool {
+	wasThere := slices.ContainsFunc(r.planned, func(before core.DataPlace) bool { return before.Name == p.Name })
+	return p.Kind == core.DataSetAside && !wasThere
 }
 
 // volumesText names the only volume of a place, or else its service.

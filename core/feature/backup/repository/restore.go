@@ -191,8 +191,8 @@ func (r *runner) restore(ctx context.Context, job *core.BackupJob) error {
 			restored = append(restored, t.Text())
 			job.Result = fmt.Sprintf("%s has the data of backup %s on node %s, in %s",
 				job.Service, job.Backup, t.Node, strings.Join(restored, ", "))
-			if restore, _ := state.VolumeRestores.Get(r.State.View(), t.Service); restore.Saved != "" && !t.IfMissing {
-				job.Result += fmt.Sprintf("; to undo that: instar volume restore %s %s", t.Service, restore.Saved)
+			if undo := findUndo(r.State.View(), t.Service); undo != "" && !t.IfMissing {
+				job.Result += fmt.Sprintf("; to undo that: instar volume restore %s %s", t.Service, undo)
 			}
 		}
 	}
@@ -200,4 +200,14 @@ func (r *runner) restore(ctx context.Context, job *core.BackupJob) error {
 		job.Result = job.Service + " has no volume to restore"
 	}
 	return err
+}
+
+// findUndo returns the volume snapshot with the data that the latest restore has replaced; empty: there was none.
+func findUndo(r state.Reader, service string) string {
+	restore, _ := state.VolumeRestores.Get(r, service)
+	saved, _ := state.VolumeSnapshots.Get(r, core.VolumeSnapshotID(service, restore.Saved))
+	if !slices.ContainsFunc(saved.Volumes, func(c core.VolumeCopy) bool { return c.Files > 0 }) {
+		return ""
+	}
+	return saved.Name
 }
