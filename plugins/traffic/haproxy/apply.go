@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -130,7 +131,8 @@ func (c *change) placeRoute(t *target, r *request) {
 // instance; save the state; switch the map; drain endpoints that have left. A failure before the state is saved leaves
 // everything as it was.
 func (d *Driver) applyChange(ctx context.Context, t *target, c *change) error {
-	p, err := d.loadShape(ctx, t, c)
+	postponed := c.postponeFilters()
+	p, err := d.loadShape(ctx, t, c, &c.before)
 	if err != nil {
 		d.restore(t, c.before)
 		return err
@@ -142,6 +144,15 @@ func (d *Driver) applyChange(ctx context.Context, t *target, c *change) error {
 		d.restore(t, c.before)
 		return unavailable(err)
 	}
+
+	if c.resumeFilters(postponed) {
+		p, err = d.loadShape(ctx, t, c, &c.next)
+		if err != nil {
+			d.restore(t, c.before)
+			return err
+		}
+	}
+
 	if len(c.requests) == 0 {
 		d.restore(t, c.next)
 		return nil
@@ -169,6 +180,41 @@ func (d *Driver) applyChange(ctx context.Context, t *target, c *change) error {
 		return unavailable(err)
 	}
 	return nil
+}
+
+// postponeFilters leaves their old filters to the routes that get both other filters and other pools, and returns these
+// routes as they were requested. Such filters must be loaded together with the new map, when the new endpoints are
+// ready. Otherwise the old revision would answer without its guards for a moment.
+func (c *change) postponeFilters() map[string]*layout.Route {
+	postponed := map[string]*layout.Route{}
+	for _, r := range c.requests {
+		old, next := c.before.Routes[r.spec.ID], c.next.Routes[r.spec.ID]
+		if old == nil || old.Spec.Protocol != r.spec.Protocol {
+			continue
+		}
+		if !reflect.DeepEqual(old.Spec.Filters, r.spec.Filters) && !reflect.DeepEqual(old.Spec.Pools, r.spec.Pools) {
+			postponed[r.spec.ID] = next
+			c.setFilters(old)
+		}
+	}
+	return postponed
+}
+
+// resumeFilters gives the postponed filters to the routes that were not refused, and reports whether there are any.
+func (c *change) resumeFilters(postponed map[string]*layout.Route) (some bool) {
+	for _, r := range c.requests {
+		if requested := postponed[r.spec.ID]; requested != nil {
+			c.setFilters(requested)
+			some = true
+		}
+	}
+	return some
+}
+
+// setFilters gives a route of the change the filters of another version of it.
+func (c *change) setFilters(from *layout.Route) {
+	route := c.next.Change(c.next.Routes[from.Spec.ID])
+	route.Spec.Filters, route.HasUsers = from.Spec.Filters, from.HasUsers
 }
 
 // fill makes new endpoints ready, and refuses the requests for which that fails.

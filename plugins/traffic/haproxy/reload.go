@@ -20,8 +20,8 @@ import (
 )
 
 // loadShape makes HAProxy load the configuration of a change, with a reload if the shape differs from the loaded one.
-// Requests whose listener cannot be opened are refused.
-func (d *Driver) loadShape(ctx context.Context, t *target, c *change) (plane, error) {
+// Requests whose listener cannot be opened are refused. After a reload, HAProxy has the map of mapped.
+func (d *Driver) loadShape(ctx context.Context, t *target, c *change, mapped *layout.State) (plane, error) {
 	p, err := t.plane(ctx)
 	if err != nil {
 		return p, err
@@ -32,9 +32,9 @@ func (d *Driver) loadShape(ctx context.Context, t *target, c *change) (plane, er
 		return p, unavailable(err)
 	}
 	if c.refuseMatching(p.findOccupied(ctx, c.before, c.next)) {
-		return d.loadShape(ctx, t, c)
+		return d.loadShape(ctx, t, c, mapped)
 	}
-	if err := t.writeIfChanged(layout.MapFile, c.before.MapText()); err != nil {
+	if err := t.writeIfChanged(layout.MapFile, mapped.MapText()); err != nil {
 		return p, err
 	}
 	if err := t.writeConfig(rendering); err != nil {
@@ -52,11 +52,11 @@ func (d *Driver) loadShape(ctx context.Context, t *target, c *change) (plane, er
 			wrong[rendering.Subject(line)] = err
 		}
 		if c.refuseMatching(wrong) {
-			return d.loadShape(ctx, t, c)
+			return d.loadShape(ctx, t, c, mapped)
 		}
 	}
 	if err == nil {
-		t.known.worker, t.known.routes = loaded.pid, c.before.Routes // HAProxy has read this map from the file
+		t.known.worker, t.known.routes = loaded.pid, mapped.Routes // HAProxy has read this map from the file
 	}
 	return loaded, err
 }
