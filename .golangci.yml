@@ -164,6 +164,9 @@ linters:
       # Conformance suites are tests in all but their file names.
       - path: (^|/)(coretest|sdktest)/
         linters: [funlen]
+      # So is the harness of e2e.
+      - path: (^|/)e2e/harness/
+        linters: [funlen, noctx, bodyclose]
 
 issues:
   # All of them, at once.

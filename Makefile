@@ -57,8 +57,8 @@ test: ## the short tests; installs what they need
 test-%: ## race, modules or upgrade: what CI runs beside make test and make lint; host: the package on machines with systemd; debian: with the programs of Debian 13
 	$(SCRATCH) .ci/soak $*
 
-soak: ## the long tests, and every benchmark in short; FULL=1: all tests at full length, with the race detector
-	$(SCRATCH) .ci/soak $(if $(FULL),full,long host) debian benchmarks
+soak: ## the long tests, and every benchmark in short; PART=NAME: one part of them; FULL=1: all tests at full length, with the race detector
+	$(SCRATCH) .ci/soak $(or $(PART),$(if $(FULL),full debian benchmarks,all))
 
 lint: ## the linters, apidiff and tsc over sources and configuration of all modules
 	$(SCRATCH) .ci/lint

@@ -157,6 +157,12 @@ var outerRules = []Rule{
 	},
 	{
 		Of:     []string{"..."},
+		Direct: true,
+		Ban:    []string{"e2e/harness"},
+		Reason: "the harness works only below its TestMain; programs use e2e/node",
+	},
+	{
+		Of:     []string{"..."},
 		Except: slices.Concat(harnesses, []string{"e2e/..."}),
 		Direct: true,
 		Ban:    []string{"lib:testing"},

@@ -33,8 +33,8 @@ func Only(t testing.TB, _ ...Mark) {
 // Again marks a test that `make test` runs in short, and `make soak` at full length.
 func Again(testing.TB, ...Mark) {}
 
-// Slow marks a test outside of package e2e that `make test` has no time for. `make test-race` runs it, for every
-// change.
+// Slow marks a test outside of the subjects of e2e that `make test` has no time for. `make test-race` runs it, for
+// every change.
 func Slow(t testing.TB) {
 	t.Helper()
 	if testing.Short() && !hasRaceDetector() {

@@ -1,0 +1,10 @@
+// Package environments tests environments, and links and names between services.
+package environments
+
+import (
+	"testing"
+
+	"github.com/instarhq/instar/e2e/harness"
+)
+
+func TestMain(m *testing.M) { harness.Main(m) }

@@ -1,0 +1,10 @@
+// Package guides tests what the manual shows: installation, the tour, examples, Compose, and writing a driver.
+package guides
+
+import (
+	"testing"
+
+	"github.com/instarhq/instar/e2e/harness"
+)
+
+func TestMain(m *testing.M) { harness.Main(m) }

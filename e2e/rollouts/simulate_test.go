@@ -1,0 +1,37 @@
+package rollouts
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/instarhq/instar/e2e/harness"
+	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/simulate"
+)
+
+// TestHistoriesOfTheRandomOperator replays what `make simulate` has found. A seed would mean other commands after each
+// new operation.
+func TestHistoriesOfTheRandomOperator(t *testing.T) {
+	t.Parallel()
+	need.Root(t)
+	witness := t.TempDir()
+	harness.FailOn(t,
+		node.BuildPackage(t.Context(), harness.Built.Repository, "./e2e/simulate/witness", witness+"/witness"))
+	files, err := filepath.Glob("simulate/testdata/*.txtar")
+	if len(files) == 0 {
+		t.Fatal("no histories: ", err)
+	}
+	for _, file := range files {
+		t.Run(filepath.Base(file), func(t *testing.T) {
+			t.Parallel()
+			history, err := simulate.Load(file)
+			harness.FailOn(t, err)
+			config := simulate.Config{Bin: harness.Built.Bin, Witness: witness, CommandLimit: harness.Patience, Out: t.Output()}
+			outcome, err := simulate.Play(t.Context(), config, history)
+			if err != nil || len(outcome.Succeeded) != len(history.Steps) {
+				t.Errorf("%d steps have succeeded: %v\n%s", len(outcome.Succeeded), err, outcome.Logs)
+			}
+		})
+	}
+}
