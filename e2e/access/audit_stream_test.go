@@ -46,9 +46,7 @@ ruleset(name="audit" queue.type="Direct") { action(type="omfile" file="%[1]s/aud
 func newSyslogServer(t *testing.T) *syslogServer {
 	t.Helper()
 	port, err := node.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	s := &syslogServer{t: t, dir: t.TempDir(), port: port}
 	s.write("rsyslog.conf", fmt.Appendf(nil, rsyslogConfig, s.dir, port))
 	t.Cleanup(s.kill)
@@ -57,18 +55,14 @@ func newSyslogServer(t *testing.T) *syslogServer {
 
 func (s *syslogServer) write(name string, data []byte) {
 	s.t.Helper()
-	if err := os.WriteFile(filepath.Join(s.dir, name), data, 0o600); err != nil {
-		s.t.Fatal(err)
-	}
+	harness.FailOn(s.t, os.WriteFile(filepath.Join(s.dir, name), data, 0o600))
 }
 
 // certify gives the server a self-signed certificate.
 func (s *syslogServer) certify(until time.Time) []byte {
 	s.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	harness.FailOn(s.t, err)
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(until.Unix()), Subject: pkix.Name{CommonName: "logs"},
 		NotBefore: until.Add(-48 * time.Hour), NotAfter: until,
@@ -76,13 +70,9 @@ func (s *syslogServer) certify(until time.Time) []byte {
 		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageDigitalSignature,
 	}
 	cert, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	harness.FailOn(s.t, err)
 	secret, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	harness.FailOn(s.t, err)
 	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert})
 	s.write("cert.pem", text)
 	s.write("key.pem", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret}))
@@ -142,20 +132,14 @@ func TestAuditLogReachesSyslog(t *testing.T) {
 	trust := func(authority []byte) {
 		for _, n := range m.Nodes {
 			dir := filepath.Join(n.DataDir(), "streams", "siem")
-			if err := os.MkdirAll(dir, 0o700); err != nil {
-				t.Fatal(err)
-			}
-			if err := os.WriteFile(filepath.Join(dir, "ca.pem"), authority, 0o600); err != nil {
-				t.Fatal(err)
-			}
+			harness.FailOn(t, os.MkdirAll(dir, 0o700))
+			harness.FailOn(t, os.WriteFile(filepath.Join(dir, "ca.pem"), authority, 0o600))
 		}
 	}
 	trust(trusted)
 	server.start()
 	leader, err := m.Leader(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	other := m.Nodes[(leader+1)%3]
 	if out, err := other.CLI(ctx, "audit", "stream", "set", "siem",
 		"-to", fmt.Sprintf("syslog://127.0.0.1:%d", server.port), "-every", "100ms"); err != nil {
@@ -167,9 +151,7 @@ func TestAuditLogReachesSyslog(t *testing.T) {
 		for range count {
 			written++
 			receipt, err := other.API.CreateCheckpoint(ctx, client.Write{}, fmt.Sprintf("point-%d", written), core.Point{})
-			if err != nil {
-				t.Fatal(err)
-			}
+			harness.FailOn(t, err)
 			newest = receipt.Seq
 		}
 		return newest
@@ -197,9 +179,7 @@ func TestAuditLogReachesSyslog(t *testing.T) {
 		arrives(newest)
 	}
 	write(10)
-	if err := m.Nodes[leader].Kill(); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, m.Nodes[leader].Kill())
 	arrives(write(10))
 
 	failing := func() string {

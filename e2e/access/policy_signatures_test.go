@@ -19,33 +19,23 @@ func TestDockerSignatures(t *testing.T) {
 	t.Parallel()
 	c := harness.NewDockerCluster(t)
 	registry, err := c.Engine.StartRegistry(c.Context(), false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	t.Cleanup(func() {
 		if err := registry.Stop(); err != nil {
 			t.Error(err)
 		}
 	})
 	c.Image, err = registry.Push(c.Context(), c.Engine, harness.ShopImage, "shop:1")
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	dir := t.TempDir()
 	keys := map[string]*dockertest.Key{}
 	for _, name := range []string{"ours.pub", "theirs.pub"} {
 		keys[name], err = dockertest.NewKey()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(keys[name].Public()), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, err)
+		harness.FailOn(t, os.WriteFile(filepath.Join(dir, name), []byte(keys[name].Public()), 0o600))
 	}
 	file := filepath.Join(dir, "signed.hcl")
-	if err := os.WriteFile(file, []byte(harness.SignedPolicy), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(file, []byte(harness.SignedPolicy), 0o600))
 	c.Must("policy", "apply", file, "-yes")
 
 	refused, err := c.Node.CLI(c.Context(), c.Args(1)...)
@@ -54,9 +44,7 @@ func TestDockerSignatures(t *testing.T) {
 	if err == nil || remedy == nil {
 		t.Fatalf("an image that is not signed: %v\n%s", err, refused)
 	}
-	if err := registry.SignBundled(c.Context(), keys["ours.pub"], "shop", remedy[1]); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, registry.SignBundled(c.Context(), keys["ours.pub"], "shop", remedy[1]))
 	c.Must(c.Args(1)...)
 	c.Settled("a signed image")
 	c.Must("policy", "violations")
@@ -69,9 +57,7 @@ func TestDockerSignatures(t *testing.T) {
 		out, err := c.Node.CLI(c.Context(), "policy", "violations")
 		return err != nil && strings.Contains(out, "by no key of the policy")
 	})
-	if err := registry.SignTagged(c.Context(), keys["theirs.pub"], "shop", remedy[1]); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, registry.SignTagged(c.Context(), keys["theirs.pub"], "shop", remedy[1]))
 	c.Must(c.Args(1)...) // only the known facts about the image change
 	c.Await("the running service keeps the policy", func() bool {
 		_, err := c.Node.CLI(c.Context(), "policy", "violations")

@@ -25,19 +25,13 @@ func TestPoliciesHoldWhenTheLeaderDies(t *testing.T) {
 	m.Deploy(0, "1")
 	runs := m.Customers(0.1)
 	leader, err := m.Leader(m.Ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	next := (leader + 1) % 3
 	told := killBetween(m, leader, version(m, "9"))
 	file := filepath.Join(m.Dir, "banned.hcl")
-	if err := os.WriteFile(file, []byte(harness.BannedPolicy), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(file, []byte(harness.BannedPolicy), 0o600))
 	m.Must(next, "policy", "apply", "-yes", file)
-	if err := m.Nodes[leader].StartAgain(m.Ctx); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, m.Nodes[leader].StartAgain(m.Ctx))
 	<-told // the client has repeated the command at the next leader
 	if out, err := m.Nodes[next].CLI(m.Ctx, version(m, "8")...); err == nil ||
 		!strings.Contains(out, "this version is not for customers") {
@@ -79,9 +73,7 @@ func killBetween(m *harness.Machines, leader int, change []string) <-chan struct
 			if i == leader {
 				continue
 			}
-			if err := do(n); err != nil {
-				m.Fatal(err)
-			}
+			harness.FailOn(m.T, do(n))
 		}
 	}
 	last := figure(m, leader, "instar_raft_log_last_index")
@@ -94,9 +86,7 @@ func killBetween(m *harness.Machines, leader int, change []string) <-chan struct
 	m.Await("a decision that cannot be committed, or the end of the leadership", func() bool {
 		return figure(m, leader, "instar_raft_log_last_index") > last || figure(m, leader, "instar_raft_is_leader") == 0
 	})
-	if err := m.Nodes[leader].Kill(); err != nil {
-		m.Fatal(err)
-	}
+	harness.FailOn(m.T, m.Nodes[leader].Kill())
 	others((*node.Node).Continue)
 	if _, err := m.Leader(m.Ctx, m.Names[leader]); err != nil {
 		m.Fatal(err)
@@ -109,17 +99,11 @@ func neverAfterPolicy(m *harness.Machines, at int) {
 	m.Helper()
 	api := m.Nodes[at].API
 	history, err := api.PolicyHistory(m.Ctx, "banned")
-	if err != nil {
-		m.Fatal(err)
-	}
+	harness.FailOn(m.T, err)
 	then, err := api.Service(m.Ctx, "shop", history.Items[0].Seq)
-	if err != nil {
-		m.Fatal(err)
-	}
+	harness.FailOn(m.T, err)
 	revisions, err := api.Revisions(m.Ctx, "shop")
-	if err != nil {
-		m.Fatal(err)
-	}
+	harness.FailOn(m.T, err)
 	for i := range revisions.Items {
 		r := &revisions.Items[i]
 		if version := r.Spec.Env["SHOP_VERSION"]; r.Number > then.Service.Revisions && (version == "8" || version == "9") {

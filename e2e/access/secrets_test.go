@@ -59,9 +59,7 @@ func TestSecretsAreNowhereElse(t *testing.T) {
 	s.shows(values[0])
 
 	for _, n := range s.Nodes {
-		if err := n.Kill(); err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, n.Kill())
 	}
 	s.again()
 	s.set("db", values[2])
@@ -79,9 +77,7 @@ func TestSecretsAreNowhereElse(t *testing.T) {
 
 	key := filepath.Join(t.TempDir(), "recovery.key")
 	text, _, _ := strings.Cut(s.must("secret", "recovery-key"), "snapshots now contain")
-	if err := os.WriteFile(key, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(key, []byte(text), 0o600))
 	snapshot := filepath.Join(s.dir, "one.instar")
 	s.must("snapshot", "save", snapshot)
 	s.must("debug", "-o", filepath.Join(s.dir, "debug.tar.gz"))
@@ -130,9 +126,7 @@ service "web" {
   }
 }
 `, harness.Built.Hello)
-	if err := os.WriteFile(s.file, []byte(text), 0o600); err != nil {
-		s.Fatal(err)
-	}
+	harness.FailOn(s.T, os.WriteFile(s.file, []byte(text), 0o600))
 }
 
 func (s *secretive) must(args ...string) string {
@@ -215,9 +209,7 @@ func (s *secretive) again() {
 			s.Fatalf("%s: %v", s.Names[i], err)
 		}
 	}
-	if err := errors.Join(s.AwaitVoters(s.ctx, 3), s.AwaitReady(s.ctx)); err != nil {
-		s.Fatal(err)
-	}
+	harness.FailOn(s.T, errors.Join(s.AwaitVoters(s.ctx, 3), s.AwaitReady(s.ctx)))
 }
 
 // noisy runs a service that prints its secret and exits. The log must have its last output without the secret.
@@ -302,9 +294,7 @@ func (s *secretive) search(value string) {
 		}
 		return nil
 	})
-	if err != nil {
-		s.Fatal(err)
-	}
+	harness.FailOn(s.T, err)
 	for _, command := range []string{
 		"secret list", "secret history db", "service show web", "service history web", "instance list", "status",
 		"events", "audit list", "plan " + s.file,
@@ -372,14 +362,10 @@ func unpacked(t *testing.T, path string, data []byte) []byte {
 func (s *secretive) memory(pid int, part func([]byte)) {
 	s.Helper()
 	maps, err := os.Open(fmt.Sprintf("/proc/%d/maps", pid))
-	if err != nil {
-		s.Fatal(err)
-	}
+	harness.FailOn(s.T, err)
 	defer func() { _ = maps.Close() }()
 	mem, err := os.Open(fmt.Sprintf("/proc/%d/mem", pid))
-	if err != nil {
-		s.Fatal(err)
-	}
+	harness.FailOn(s.T, err)
 	defer func() { _ = mem.Close() }()
 	for lines := bufio.NewScanner(maps); lines.Scan(); {
 		var from, to int64
@@ -403,9 +389,7 @@ func (s *secretive) restore(snapshot, key string) {
 		s.Errorf("restored without the recovery key: %v\n%s", err, out)
 	}
 	s.must("snapshot", "restore", "-yes", "-recovery-key", key, snapshot)
-	if err := s.Nodes[0].AwaitReady(s.ctx); err != nil {
-		s.Fatal(err)
-	}
+	harness.FailOn(s.T, s.Nodes[0].AwaitReady(s.ctx))
 	for i, n := range s.Nodes[1:] {
 		role := core.RoleVoter
 		if i == 2 {
@@ -413,9 +397,7 @@ func (s *secretive) restore(snapshot, key string) {
 		}
 		token, err := s.Nodes[0].API.CreateJoinToken(s.ctx, client.Write{},
 			core.JoinTokenRequest{Role: role, Node: s.Names[i+1]})
-		if err != nil {
-			s.Fatal(err)
-		}
+		harness.FailOn(s.T, err)
 		if err := n.Join(s.ctx, token.Text); err != nil {
 			s.Fatalf("%s: %v", s.Names[i+1], err)
 		}

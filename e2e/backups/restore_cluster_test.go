@@ -69,16 +69,12 @@ func kept(t *testing.T, tr *harness.Trio, before map[string]string) {
 
 func restoreInPlace(t *testing.T, tr *harness.Trio, file string, before map[string]string) {
 	leader, err := tr.Leader(tr.Ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	tr.Must(t, leader, "snapshot", "restore", "-yes", file)
 	found(t, tr, before)
 	tr.Must(t, (leader+1)%3, "recovery", "approve", "-yes")
 	kept(t, tr, before)
-	if err := tr.AwaitVoters(tr.Ctx, 3); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, tr.AwaitVoters(tr.Ctx, 3))
 }
 
 // rejoin adds the other nodes to the restored cluster.
@@ -88,24 +84,18 @@ func rejoin(t *testing.T, tr *harness.Trio) {
 		token, err := tr.Nodes[0].API.CreateJoinToken(tr.Ctx, client.Write{}, core.JoinTokenRequest{
 			Role: core.RoleVoter, Node: tr.Names[i+1],
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, err)
 		if err := n.Join(tr.Ctx, token.Text); err != nil {
 			t.Fatalf("%s: %v", tr.Names[i+1], err)
 		}
 	}
-	if err := tr.AwaitVoters(tr.Ctx, 3); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, tr.AwaitVoters(tr.Ctx, 3))
 }
 
 func restoreLost(t *testing.T, tr *harness.Trio, file string, before map[string]string) {
 	tr.Lose(t)
 	tr.Must(t, 0, "snapshot", "restore", "-yes", file)
-	if err := tr.Nodes[0].AwaitReady(tr.Ctx); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, tr.Nodes[0].AwaitReady(tr.Ctx))
 	hasty, cancel := context.WithTimeout(tr.Ctx, 3*time.Second) // shorter than the timeout of the client
 	defer cancel()
 	if _, err := tr.Nodes[0].API.ApproveRecovery(hasty, client.Write{}, core.ApproveRequest{}); err == nil {

@@ -16,13 +16,9 @@ import (
 func artifact(c *harness.Cluster) string {
 	c.Helper()
 	dir := filepath.Join(c.Dir, "artifact")
-	if err := os.CopyFS(dir, os.DirFS(harness.Built.Shop)); err != nil {
-		c.Fatal(err)
-	}
+	harness.FailOn(c.T, os.CopyFS(dir, os.DirFS(harness.Built.Shop)))
 	for _, program := range []string{"announce", "shop"} {
-		if err := os.Chmod(filepath.Join(dir, program), 0o755); err != nil {
-			c.Fatal(err)
-		}
+		harness.FailOn(c.T, os.Chmod(filepath.Join(dir, program), 0o755))
 	}
 	return dir
 }
@@ -31,9 +27,7 @@ func artifact(c *harness.Cluster) string {
 func lose(c *harness.Cluster, artifact string) {
 	c.Helper()
 	for _, dir := range []string{filepath.Join(c.Dir, "d"), artifact} {
-		if err := os.RemoveAll(dir); err != nil {
-			c.Fatal(err)
-		}
+		harness.FailOn(c.T, os.RemoveAll(dir))
 	}
 }
 
@@ -50,9 +44,7 @@ func TestRestoreOfEverything(t *testing.T) {
 	if m := c.Saved(file, "-artifacts"); len(m.Artifacts) != 1 || len(m.Missing) != 0 {
 		t.Fatalf("the snapshot has artifacts %+v, and lacks %+v", m.Artifacts, m.Missing)
 	}
-	if err := c.Node.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, c.Node.Kill())
 	var pids []int
 	for _, pid := range c.Drivers() {
 		pids = append(pids, pid)
@@ -61,9 +53,7 @@ func TestRestoreOfEverything(t *testing.T) {
 		pids = append(pids, pid)
 	}
 	for _, pid := range pids {
-		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, syscall.Kill(pid, syscall.SIGKILL))
 	}
 	c.Await("the end of everything", func() bool { return len(c.Births.Alive()) == 0 })
 	lose(c, artifact)
@@ -98,9 +88,7 @@ func TestRestoreUnderWhatRuns(t *testing.T) {
 	c.Await("a third instance", func() bool { return len(c.Serving()) == 3 })
 	before, drivers := c.Births.Alive(), c.Drivers()
 	customers := c.Customers(0.2)
-	if err := c.Node.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, c.Node.Kill())
 	lose(c, artifact)
 
 	c.Restore(file)

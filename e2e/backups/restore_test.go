@@ -34,12 +34,8 @@ func TestRestoreInTheMiddleOfARollout(t *testing.T) {
 	c.Await("a third instance", func() bool { return len(c.Serving()) == 3 })
 	c.Await("the end of revision 2", func() bool { return len(c.Births.Alive()) == 3 })
 	before := c.Births.Alive()
-	if err := c.Node.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.RemoveAll(filepath.Join(c.Dir, "d", "store")); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, c.Node.Kill())
+	harness.FailOn(t, os.RemoveAll(filepath.Join(c.Dir, "d", "store")))
 	c.Restore(file)
 
 	c.Await("every target to report its instances", func() bool {
@@ -76,9 +72,7 @@ func TestRestoreInTheMiddleOfARollout(t *testing.T) {
 	}
 	// All records before the snapshot must be in the restored log.
 	checkpoint, err := c.Node.API.Checkpoint(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	if !strings.HasSuffix(checkpoint.Head.Origin, "/2") || checkpoint.Head.Size <= manifest.Head.Size {
 		t.Errorf("the log continues as %s with %d records, after %d of %s",
 			checkpoint.Head.Origin, checkpoint.Head.Size, manifest.Head.Size, manifest.Head.Origin)
@@ -137,13 +131,9 @@ func TestRestoreRefuses(t *testing.T) {
 	file := filepath.Join(c.Dir, "one.instar")
 	c.Saved(file)
 	data, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	bad := filepath.Join(c.Dir, "bad.instar")
-	if err := os.WriteFile(bad, data[:len(data)/2], 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(bad, data[:len(data)/2], 0o600))
 	seq := c.Seq()
 	for _, args := range [][]string{
 		{"snapshot", "verify", bad},

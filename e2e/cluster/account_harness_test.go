@@ -36,27 +36,19 @@ type call struct {
 func newAccount(t *testing.T) *account {
 	t.Helper()
 	dir, err := node.TempDir()
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	t.Cleanup(func() {
 		if err := os.RemoveAll(dir); err != nil {
 			t.Error(err)
 		}
 	})
 	a := &account{Trio: &harness.Trio{Dir: dir, Births: harness.NewRegister(t)}, backend: filepath.Join(dir, "account")}
-	if err := os.Mkdir(a.backend, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.Mkdir(a.backend, 0o700))
 	driver := filepath.Join(dir, "plugins", "instar-compute-account")
-	if err := node.BuildPackage(t.Context(), harness.Built.Repository, "./e2e/account", driver); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, node.BuildPackage(t.Context(), harness.Built.Repository, "./e2e/account", driver))
 	a.Members, a.Ctx = harness.Neighbours(t, func(o *node.ClusterOptions) {
 		for i := 1; i <= o.Voters; i++ { // not a bundled driver, so the operator must allow it
-			if err := node.Lock(t.Context(), o.Bin, filepath.Join(o.Dir, fmt.Sprint("n", i)), driver); err != nil {
-				t.Fatal(err)
-			}
+			harness.FailOn(t, node.Lock(t.Context(), o.Bin, filepath.Join(o.Dir, fmt.Sprint("n", i)), driver))
 		}
 		o.NodeConfig = func(i int) string {
 			return fmt.Sprintf("plugin_dirs = [%q]\ncompute \"account\" \"shared\" { dir = %q }\n"+
@@ -75,9 +67,7 @@ func (a *account) expose(t *testing.T, not string) {
 	a.proxies = a.others(not)
 	for range a.proxies {
 		address, err := node.FreeAddress()
-		if err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, err)
 		a.Addresses = append(a.Addresses, address)
 	}
 }
@@ -144,9 +134,7 @@ func (a *account) declare(t *testing.T, through, version int, flags ...string) {
     keep_previous = "0s"
   }
 }`, harness.Built.Hello+"/announce", a.Births.URL, harness.Built.Hello+"/hello", version, routes.String())
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(file, []byte(text), 0o600))
 	a.Must(t, through, append(append([]string{"apply", "-yes"}, flags...), file)...)
 }
 
@@ -240,9 +228,7 @@ func (a *account) asked(t *testing.T, after int, not string) (holder string, fro
 // hold lets the backend create one more instance without an answer to its node, and then none until release.
 func (a *account) hold(t *testing.T) {
 	t.Helper()
-	if err := os.WriteFile(filepath.Join(a.backend, "hold"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(filepath.Join(a.backend, "hold"), nil, 0o600))
 }
 
 // held waits until this instance exists.
@@ -257,9 +243,7 @@ func (a *account) held(t *testing.T) {
 // release ends the hold. Call it after held.
 func (a *account) release(t *testing.T) {
 	t.Helper()
-	if err := os.Remove(filepath.Join(a.backend, "hold")); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.Remove(filepath.Join(a.backend, "hold")))
 }
 
 // onceAtBackend fails the test unless each instance was created once, and stopped once if it does not live any more.

@@ -42,9 +42,7 @@ func TestClocksJumpUnderLoad(t *testing.T) {
 	const day = 24 * time.Hour
 	for i, offset := range []time.Duration{day, -day, 730 * day} {
 		leader, err := tr.Leader(tr.Ctx)
-		if err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, err)
 		jump(t, tr, clocks, leader, offset)
 		certifiesDespiteTheClock(t, tr, leader)
 		done := bakes(t, tr, (leader+1)%3, fmt.Sprint(i))
@@ -62,9 +60,7 @@ func TestClocksJumpUnderLoad(t *testing.T) {
 	tr.OnceEach(t)
 	tr.OneRoot(t)
 	records, err := judge.Read(tr.Ctx, tr.Nodes[0].API)
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	if newest := records[len(records)-1].Txn.Meta.Time; time.Until(newest) > time.Minute {
 		t.Errorf("the newest record is of %s", newest)
 	}
@@ -130,28 +126,20 @@ func joinWithAWrongClock(t *testing.T, tr *harness.Trio, clocks *clock.Clocks) {
 // jump sets the clock of a node.
 func jump(t *testing.T, tr *harness.Trio, clocks *clock.Clocks, at int, offset time.Duration) {
 	t.Helper()
-	if err := clocks.Set(at+1, offset); err != nil {
-		t.Fatal(err)
-	}
-	if err := clocks.Await(tr.Ctx, at+1, offset); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, clocks.Set(at+1, offset))
+	harness.FailOn(t, clocks.Await(tr.Ctx, at+1, offset))
 }
 
 // bakes starts a rollout with a bake of some seconds, and returns its result.
 func bakes(t *testing.T, tr *harness.Trio, through int, round string) <-chan error {
 	t.Helper()
 	data, err := os.ReadFile(filepath.Join(tr.Dir, "hello.hcl"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	data = bytes.Replace(data, []byte(`bake          = "0s"`), []byte(`bake = "4s"`), 1)
 	data = bytes.Replace(data, []byte(`GREETING = "hello"`),
 		fmt.Appendf(nil, "GREETING = \"hello\", ROUND = %q", round), 1)
 	file := filepath.Join(tr.Dir, "bake.hcl")
-	if err := os.WriteFile(file, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(file, data, 0o600))
 	done := make(chan error, 1)
 	go func() {
 		out, err := tr.Nodes[through].CLI(tr.Ctx, "apply", "-yes", file)

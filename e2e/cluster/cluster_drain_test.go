@@ -39,9 +39,7 @@ func TestNodesComeAndGoUnderLoad(t *testing.T) {
 // readsItsWrites writes through one follower and immediately reads from another.
 func readsItsWrites(t *testing.T, tr *harness.Trio) {
 	leader, err := tr.Leader(tr.Ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	writer, reader := tr.Nodes[(leader+1)%3], tr.Nodes[(leader+2)%3]
 	asked := &http.Client{
 		Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -55,15 +53,11 @@ func readsItsWrites(t *testing.T, tr *harness.Trio) {
 			t.Fatal(err)
 		}
 		res, err := asked.Get("http://instar/v1/checkpoints?consistent=true&limit=1000")
-		if err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, err)
 		var page core.Page[core.Checkpoint]
 		err = json.NewDecoder(res.Body).Decode(&page)
 		_ = res.Body.Close()
-		if err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, err)
 		if !slices.ContainsFunc(page.Items, func(c core.Checkpoint) bool { return c.Name == name }) {
 			t.Fatalf("%s is not read after it was written", name)
 		}
@@ -82,9 +76,7 @@ func logsFromElsewhere(t *testing.T, tr *harness.Trio) {
   }
 }`
 	file := filepath.Join(tr.Dir, "ticker.hcl")
-	if err := os.WriteFile(file, fmt.Appendf(nil, text, harness.Built.Hello), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(file, fmt.Appendf(nil, text, harness.Built.Hello), 0o600))
 	tr.Must(t, 1, "apply", "-yes", file)
 	page, err := tr.Nodes[1].API.Instances(tr.Ctx, client.List{Service: "ticker"})
 	if err != nil || len(page.Items) != 3 {
@@ -104,12 +96,8 @@ func follow(t *testing.T, tr *harness.Trio, instance string) {
 	cmd := exec.CommandContext(ctx, tr.Nodes[0].Binary("instar"), "logs", instance, "-f", "-tail", "1")
 	cmd.Env = tr.Nodes[0].Environment()
 	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
+	harness.FailOn(t, cmd.Start())
 	lines := bufio.NewScanner(out)
 	for i := range 5 {
 		if !lines.Scan() || !strings.Contains(lines.Text(), "tick of "+instance) {
@@ -167,17 +155,11 @@ func fullest(instances map[string]string) string {
 // worker adds a worker, and moves the instances of another node to it. Its local root has no rights in the cluster.
 func worker(t *testing.T, tr *harness.Trio) {
 	n, err := tr.Add(tr.Ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	token, err := tr.Nodes[0].API.CreateJoinToken(tr.Ctx, client.Write{},
 		core.JoinTokenRequest{Role: core.RoleWorker, Uses: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := n.Join(tr.Ctx, token.Text); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
+	harness.FailOn(t, n.Join(tr.Ctx, token.Text))
 	tr.Await(t, "the worker to take instances", func() bool {
 		v, err := tr.Nodes[0].API.NodeView(tr.Ctx, "n4")
 		return err == nil && v.Node != nil &&
@@ -200,9 +182,7 @@ func worker(t *testing.T, tr *harness.Trio) {
 // leave lets the leader drain itself, hand over leadership, and leave the cluster.
 func leave(t *testing.T, tr *harness.Trio) {
 	leader, err := tr.Leader(tr.Ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	stays := (leader + 1) % 3
 	shoppers := harness.StartCustomers(tr.Dial, slices.Delete(slices.Clone(tr.Addresses), leader, leader+1))
 	tr.Must(t, leader, "cluster", "leave", "-drain")
@@ -241,14 +221,10 @@ func stepByStep(t *testing.T, tr *harness.Trio) {
 		}
 	}
 	records, err := judge.Read(tr.Ctx, tr.Nodes[0].API)
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	for _, check := range []func([]core.Record) ([]string, error){judge.All, judge.Enough, judge.Bounded} {
 		broken, err := check(records)
-		if err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, err)
 		for _, line := range broken[:min(len(broken), 10)] {
 			t.Error(line)
 		}

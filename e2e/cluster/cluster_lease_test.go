@@ -26,9 +26,7 @@ func TestLeaseHolderDiesInARollout(t *testing.T) {
 	}
 	a.held(t)
 	rest := a.others(holder)
-	if err := a.Node(holder).Kill(); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, a.Node(holder).Kill())
 	second, from := a.asked(t, before, holder)
 	a.release(t)
 	heir, ids := a.won(t, rest[0], 3)
@@ -56,9 +54,7 @@ func TestLeaseHolderStandsStill(t *testing.T) {
 	a.declare(t, 0, 1)
 	first, ids := a.succeeded(t, 0, 1)
 	before := len(a.calls(t))
-	if err := a.Node(first).Restart(a.Ctx); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, a.Node(first).Restart(a.Ctx))
 	a.back(t, first)
 	if _, now := a.succeeded(t, 0, 1); !harness.SameKeys(now, ids) {
 		t.Errorf("%s was restarted: %v before, %v now", first, ids, now)
@@ -77,16 +73,12 @@ func TestLeaseHolderStandsStill(t *testing.T) {
 	}
 	a.held(t)
 	rest := a.others(holder)
-	if err := a.Node(holder).Pause(); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, a.Node(holder).Pause())
 	_, from := a.asked(t, before, holder)
 	a.release(t) // including the pending calls of the paused holder
 	heir, ids := a.won(t, rest[0], 3)
 
-	if err := a.Node(holder).Continue(); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, a.Node(holder).Continue())
 	a.back(t, holder)
 	if again, now := a.succeeded(t, rest[0], 3); again != heir || !harness.SameKeys(now, ids) {
 		t.Errorf("%s continues: %s acted for %v; before it was %s for %v", holder, again, now, heir, ids)
@@ -133,9 +125,7 @@ func (a *account) back(t *testing.T, name string) {
 	t.Helper()
 	n := a.Node(name)
 	if !n.Running() {
-		if err := n.Start(a.Ctx); err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, n.Start(a.Ctx))
 	}
 	a.Await(t, name+" is ready again", func() bool {
 		health, err := n.API.Health(a.Ctx)

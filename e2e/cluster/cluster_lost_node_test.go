@@ -33,17 +33,13 @@ func TestNodesDieAndComeBackLate(t *testing.T) {
 			own = id
 		}
 	}
-	if err := tr.Hosts.Isolate(tr.Ctx, 3); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, tr.Hosts.Isolate(tr.Ctx, 3))
 	replaced(t, tr, 3)
 	if alive := tr.Births.Alive(); alive[own] == 0 || len(alive) != 4 {
 		t.Errorf("n3 is cut off and should keep %s; what runs: %v", own, alive)
 	}
 	tr.Await(t, "n3's proxy serves from its own instance", func() bool { return tr.Served(2) })
-	if err := tr.Hosts.Heal(tr.Ctx); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, tr.Hosts.Heal(tr.Ctx))
 	now := tr.Settled(t, 0, 3)
 	if _, still := now[own]; still {
 		t.Errorf("%s was replaced and serves again: %v", own, now)
@@ -65,9 +61,7 @@ func TestNodesDieAndComeBackLate(t *testing.T) {
 // vanishes kills all processes of n3 and restarts it late.
 func vanishes(t *testing.T, tr *harness.Trio) {
 	t.Helper()
-	if err := tr.Hosts.Vanish(tr.Ctx, 3); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, tr.Hosts.Vanish(tr.Ctx, 3))
 	now := replaced(t, tr, 6)
 	if alive := tr.Births.Alive(); !harness.SameKeys(alive, now) {
 		t.Errorf("%v runs, %v serves", alive, now)
@@ -78,9 +72,7 @@ func vanishes(t *testing.T, tr *harness.Trio) {
 		}
 	}
 	tr.Await(t, "the end of n3's instard is noticed", func() bool { return !tr.Nodes[2].Running() })
-	if err := tr.Nodes[2].Start(tr.Ctx); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, tr.Nodes[2].Start(tr.Ctx))
 	tr.Await(t, "n3's proxy serves again", func() bool { return tr.Served(2) })
 	tr.Settled(t, 2, 6)
 }

@@ -26,19 +26,13 @@ func TestMachinesWithTheConfigurationOfTheManual(t *testing.T) {
 	m.Must(2, "rollback", "shop")
 
 	leader, err := m.Leader(m.Ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := m.Nodes[leader].Kill(); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
+	harness.FailOn(t, m.Nodes[leader].Kill())
 	if _, err := m.Leader(m.Ctx, m.Names[leader]); err != nil {
 		t.Fatal(err)
 	}
 	m.Deploy((leader+1)%3, "3")
-	if err := m.Nodes[leader].Start(m.Ctx); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, m.Nodes[leader].Start(m.Ctx))
 
 	upgradeRelays(m)
 	m.Deploy(0, "4")
@@ -49,28 +43,18 @@ func TestMachinesWithTheConfigurationOfTheManual(t *testing.T) {
 func upgradeRelays(m *harness.Machines) {
 	m.Helper()
 	bin := filepath.Join(m.Dir, "bin")
-	if err := os.CopyFS(bin, os.DirFS(harness.Built.Bin)); err != nil {
-		m.Fatal(err)
-	}
+	harness.FailOn(m.T, os.CopyFS(bin, os.DirFS(harness.Built.Bin)))
 	relay := filepath.Join(bin, "instar-traffic-relay")
 	file, err := os.OpenFile(relay, os.O_APPEND|os.O_WRONLY, 0)
-	if err != nil {
-		m.Fatal(err)
-	}
+	harness.FailOn(m.T, err)
 	if _, err = file.WriteString("another build"); err != nil {
 		m.Fatal(err)
 	}
-	if err := file.Close(); err != nil {
-		m.Fatal(err)
-	}
+	harness.FailOn(m.T, file.Close())
 	for i, n := range m.Nodes {
 		n.Use(bin)
-		if err := n.Restart(m.Ctx); err != nil {
-			m.Fatal(err)
-		}
-		if err := n.AwaitReady(m.Ctx); err != nil {
-			m.Fatal(err)
-		}
+		harness.FailOn(m.T, n.Restart(m.Ctx))
+		harness.FailOn(m.T, n.AwaitReady(m.Ctx))
 		m.Await("the relay of "+m.Names[i]+" is upgraded", func() bool {
 			drivers, err := n.API.Drivers(m.Ctx, client.List{})
 			return err == nil && slices.ContainsFunc(drivers.Items, func(d core.DriverView) bool {

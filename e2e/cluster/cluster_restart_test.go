@@ -14,9 +14,7 @@ import (
 func instances(ctx context.Context, t *testing.T, api *client.Client) []string {
 	t.Helper()
 	page, err := api.Instances(ctx, client.List{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	var ids []string
 	for i := range page.Items {
 		ids = append(ids, page.Items[i].Instance.ID)
@@ -39,26 +37,16 @@ func TestRollingRestartUnderLoad(t *testing.T) {
 	shoppers := harness.StartCustomers(c.Dial, addresses)
 	for i, n := range c.Nodes {
 		other := c.Nodes[(i+1)%len(c.Nodes)]
-		if err := n.Stop(ctx); err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, n.Stop(ctx))
 		if out, err := other.CLI(ctx, "cluster", "token", "create"); err != nil {
 			t.Errorf("a write while %s is down: %v\n%s", c.Names[i], err, out)
 		}
-		if err := n.Start(ctx); err != nil {
-			t.Fatal(err)
-		}
-		if err := c.AwaitVoters(ctx, 3); err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, n.Start(ctx))
+		harness.FailOn(t, c.AwaitVoters(ctx, 3))
 	}
 	leader, err := c.Leader(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := c.Nodes[leader].Kill(); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
+	harness.FailOn(t, c.Nodes[leader].Kill())
 	other := c.Nodes[(leader+1)%3]
 	if out, err := other.CLI(ctx, "cluster", "token", "create"); err != nil {
 		t.Errorf("a write after the leader was killed: %v\n%s", err, out)
@@ -66,12 +54,8 @@ func TestRollingRestartUnderLoad(t *testing.T) {
 	if out, err := other.CLI(ctx, "logs", before[0]); err != nil && !strings.Contains(out, c.Names[leader]) {
 		t.Errorf("the output of an instance: %v\n%s", err, out)
 	}
-	if err := c.Nodes[leader].Start(ctx); err != nil {
-		t.Fatal(err)
-	}
-	if err := c.AwaitVoters(ctx, 3); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, c.Nodes[leader].Start(ctx))
+	harness.FailOn(t, c.AwaitVoters(ctx, 3))
 	shoppers.Leave(t)
 	if after := instances(ctx, t, c.Nodes[0].API); !slices.Equal(before, after) {
 		t.Errorf("instances %v before, %v after", before, after)

@@ -36,25 +36,19 @@ func TestDaemonsStopInOrderWhateverTheOthersDo(t *testing.T) {
 		again(ctx, t, c.Nodes...)
 	}
 	leader, err := c.Leader(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	stop := occupied(ctx, c.Cluster)
 	defer stop()
 	var others []*node.Node
 	for i, n := range c.Nodes {
 		if i != leader {
 			others = append(others, n)
-			if err := n.Pause(); err != nil {
-				t.Fatal(err)
-			}
+			harness.FailOn(t, n.Pause())
 		}
 	}
 	stopped(t, c.Nodes[leader])
 	for _, n := range others {
-		if err := n.Continue(); err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, n.Continue())
 	}
 	again(ctx, t, c.Nodes[leader])
 }
@@ -72,14 +66,10 @@ func stopped(t *testing.T, n *node.Node) {
 func again(ctx context.Context, t *testing.T, nodes ...*node.Node) {
 	t.Helper()
 	for _, n := range nodes {
-		if err := n.StartAgain(ctx); err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, n.StartAgain(ctx))
 	}
 	for _, n := range nodes {
-		if err := n.AwaitReady(ctx); err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, n.AwaitReady(ctx))
 	}
 }
 

@@ -18,19 +18,13 @@ func TestMachinesAreBroughtUpToDate(t *testing.T) {
 	soak.Only(t)
 	m := harness.NewMaintained(t)
 	leader, err := m.Leader(m.Ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	dies := (leader + 1) % 3
 	m.File(t, m.Names[dies]+".wait", true)
 	id := m.Begin(t)
 	m.Await(t, "the command runs on "+m.Names[dies], func() bool { return m.Exists(m.Names[dies] + ".runs") })
-	if err := m.Nodes[dies].Kill(); err != nil {
-		t.Fatal(err)
-	}
-	if err := m.Nodes[dies].StartAgain(m.Ctx); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, m.Nodes[dies].Kill())
+	harness.FailOn(t, m.Nodes[dies].StartAgain(m.Ctx))
 	m.File(t, m.Names[dies]+".wait", false)
 	p := m.Over(t, id)
 	for _, n := range p.Nodes {
@@ -39,9 +33,7 @@ func TestMachinesAreBroughtUpToDate(t *testing.T) {
 		}
 	}
 	data, err := os.ReadFile(filepath.Join(m.Dir, "log"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	lines := strings.Split(strings.TrimSpace(string(data)), "\n")
 	if len(lines) != 6 || !strings.HasPrefix(lines[4], m.Names[leader]) {
 		t.Errorf("each command runs once, and that of %s last:\n%s", m.Names[leader], data)

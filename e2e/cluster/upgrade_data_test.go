@@ -47,9 +47,7 @@ type fixture struct {
 func fixtures(t *testing.T) []fixture {
 	t.Helper()
 	paths, err := filepath.Glob(filepath.Join(releasedDir, "*.json"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	if len(paths) == 0 {
 		t.Fatalf("%s has no fixtures", releasedDir)
 	}
@@ -57,9 +55,7 @@ func fixtures(t *testing.T) []fixture {
 	for _, path := range paths {
 		f := fixture{name: strings.TrimSuffix(filepath.Base(path), ".json")}
 		data, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, err)
 		if err := json.Unmarshal(data, &f); err != nil {
 			t.Fatalf("%s: %v", path, err)
 		}
@@ -75,9 +71,7 @@ func TestDataOfEarlierVersions(t *testing.T) {
 	need.Root(t)
 	all := fixtures(t)
 	hosts, err := lab.New(t.Context(), len(all))
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	t.Cleanup(func() {
 		if err := hosts.Close(); err != nil {
 			t.Error(err)
@@ -90,9 +84,7 @@ func TestDataOfEarlierVersions(t *testing.T) {
 			harness.Execute(t, "tar", "-xzf", filepath.Join(releasedDir, f.name+".tar.gz"), "-C", dir)
 			alone := func(command []string) []string { return hosts.Wrap(i+1, command) }
 			snapshots, err := filepath.Glob(filepath.Join(dir, "*.instar"))
-			if err != nil {
-				t.Fatal(err)
-			}
+			harness.FailOn(t, err)
 			for _, snapshot := range snapshots {
 				f.open(t, dir, alone, func(dataDir string) { f.restore(t, snapshot, dataDir) })
 			}
@@ -255,9 +247,7 @@ func TestProgramOfEarlierVersions(t *testing.T) {
 	soak.Only(t, soak.Upgrade)
 	t.Parallel()
 	module := t.TempDir()
-	if err := os.CopyFS(module, os.DirFS(filepath.Join(releasedDir, "program"))); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.CopyFS(module, os.DirFS(filepath.Join(releasedDir, "program"))))
 	// includes newer versions of the requirements
 	sums, err := os.ReadFile(filepath.Join(harness.Built.Repository, "go.sum"))
 	harness.FailOn(t, err)

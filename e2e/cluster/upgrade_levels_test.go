@@ -32,16 +32,12 @@ func versions(t *testing.T) (before, now string) {
 	source, err := node.Substitute(harness.Built.Repository, path, `(?m)^\tconfig\.Membership = membership\(file\)$`,
 		fmt.Sprintf("\tif config.Membership = membership(file); config.Membership != nil {\n"+
 			"\t\tconfig.Membership.Level = %d\n\t}", core.LevelRolling-1))
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	for _, v := range []node.Variant{
 		{Bin: harness.Built.Bin, Out: before, Version: oldVersion, Race: soak.Race(), Files: map[string][]byte{path: source}},
 		{Bin: harness.Built.Bin, Out: now, Version: newVersion, Race: soak.Race()},
 	} {
-		if err := node.BuildVariant(t.Context(), harness.Built.Repository, v); err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, node.BuildVariant(t.Context(), harness.Built.Repository, v))
 	}
 	return before, now
 }
@@ -87,9 +83,7 @@ func TestTwoVersionsInOneCluster(t *testing.T) {
 func level(t *testing.T, tr *harness.Trio) int {
 	t.Helper()
 	status, err := tr.Nodes[0].API.ClusterStatus(tr.Ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	return status.Level
 }
 
@@ -97,27 +91,19 @@ func level(t *testing.T, tr *harness.Trio) int {
 func upgrade(t *testing.T, tr *harness.Trio, at int, bin string) {
 	t.Helper()
 	tr.Nodes[at].Use(bin)
-	if err := tr.Nodes[at].Restart(tr.Ctx); err != nil {
-		t.Fatal(err)
-	}
-	if err := tr.AwaitVoters(tr.Ctx, 3); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, tr.Nodes[at].Restart(tr.Ctx))
+	harness.FailOn(t, tr.AwaitVoters(tr.Ctx, 3))
 }
 
 // declareRolling writes the latest declaration with the rolling strategy and another greeting, and returns its file.
 func declareRolling(t *testing.T, tr *harness.Trio, greeting string) string {
 	t.Helper()
 	data, err := os.ReadFile(filepath.Join(tr.Dir, "hello.hcl"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	data = bytes.Replace(data, []byte("keep_previous = \"0s\""), []byte("strategy = \"rolling\""), 1)
 	data = bytes.Replace(data, []byte("GREETING = \""), []byte("GREETING = \""+greeting+" "), 1)
 	file := filepath.Join(tr.Dir, "rolling.hcl")
-	if err := os.WriteFile(file, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(file, data, 0o600))
 	return file
 }
 
@@ -162,9 +148,7 @@ func tooOld(t *testing.T, said string) {
 func refusesToStart(t *testing.T, tr *harness.Trio, before, now string) {
 	t.Helper()
 	n := tr.Nodes[1]
-	if err := n.Stop(tr.Ctx); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, n.Stop(tr.Ctx))
 	n.Use(before)
 	began := time.Now()
 	err := n.Start(tr.Ctx)
@@ -176,22 +160,16 @@ func refusesToStart(t *testing.T, tr *harness.Trio, before, now string) {
 	}
 	tooOld(t, err.Error())
 	n.Use(now)
-	if err := n.Start(tr.Ctx); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, n.Start(tr.Ctx))
 }
 
 // refusesToJoin lets a node with the old version join, which must fail.
 func refusesToJoin(t *testing.T, tr *harness.Trio, before string) {
 	t.Helper()
 	made, err := tr.Nodes[0].API.CreateJoinToken(tr.Ctx, client.Write{}, core.JoinTokenRequest{Role: core.RoleWorker})
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	fourth, err := tr.Add(tr.Ctx) // with the binaries of the first nodes
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	if fourth.Binary("instard") != filepath.Join(before, "instard") {
 		t.Fatalf("the fourth node is %s", fourth.Binary("instard"))
 	}

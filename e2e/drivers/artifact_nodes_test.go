@@ -23,21 +23,15 @@ func TestArtifactOfOneNode(t *testing.T) {
 	t.Parallel()
 	need.Processor(t)
 	dir, err := node.TempDir()
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	t.Cleanup(func() {
 		if err := os.RemoveAll(dir); err != nil {
 			t.Error(err)
 		}
 	})
 	source := filepath.Join(dir, "build", "out")
-	if err := os.MkdirAll(source, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(source, "run"), []byte("#!/bin/sh\nexec sleep 3600\n"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.MkdirAll(source, 0o755))
+	harness.FailOn(t, os.WriteFile(filepath.Join(source, "run"), []byte("#!/bin/sh\nexec sleep 3600\n"), 0o755))
 	ctx, cancel := context.WithTimeout(context.Background(), harness.MembersLimit)
 	t.Cleanup(cancel)
 	c, err := node.StartCluster(ctx, node.ClusterOptions{
@@ -58,9 +52,7 @@ func TestArtifactOfOneNode(t *testing.T) {
 		}
 		node.KeepLogs(t, c.Nodes...)
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	second := c.Nodes[1]
 	file := filepath.Join(dir, "job.hcl")
 	text := `service "job" {
@@ -69,24 +61,18 @@ func TestArtifactOfOneNode(t *testing.T) {
   compute "process" { command = ["./run"] }
   rollout { bake = "1s" }
 }`
-	if err := os.WriteFile(file, fmt.Appendf(nil, text, 1, source), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(file, fmt.Appendf(nil, text, 1, source), 0o600))
 	if out, err := second.CLI(ctx, "apply", "-yes", file); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	if err := os.RemoveAll(source); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.RemoveAll(source))
 	if out, err := second.CLI(ctx, "service", "scale", "job", "3"); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	var on map[string]bool
 	for deadline := time.Now().Add(harness.MembersLimit / 2); len(on) < 3; {
 		page, err := second.API.Instances(ctx, client.List{Service: "job", Limit: 100})
-		if err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, err)
 		on = map[string]bool{}
 		for _, i := range page.Items {
 			if i.Status != nil && i.Status.Phase == core.InstanceRunning {

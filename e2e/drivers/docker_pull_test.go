@@ -81,27 +81,21 @@ func TestDockerPullIsShown(t *testing.T) {
 func slowImage(c *harness.DockerCluster) (name string, most int64, release func()) {
 	c.Helper()
 	registry, err := c.Engine.StartRegistry(c.Context(), false)
-	if err != nil {
-		c.Fatal(err)
-	}
+	harness.FailOn(c.T, err)
 	c.Cleanup(func() {
 		if err := registry.Stop(); err != nil {
 			c.Error(err)
 		}
 	})
 	slow, err := registry.StartSlow(4 << 20)
-	if err != nil {
-		c.Fatal(err)
-	}
+	harness.FailOn(c.T, err)
 	c.Cleanup(func() {
 		if err := slow.Stop(); err != nil {
 			c.Error(err)
 		}
 	})
 	shop, err := os.ReadFile(c.Program)
-	if err != nil {
-		c.Fatal(err)
-	}
+	harness.FailOn(c.T, err)
 	noise := make([]byte, 6<<20) // not compressible
 	if _, err := rand.NewChaCha8([32]byte{1}).Read(noise); err != nil {
 		c.Fatal(err)
@@ -113,9 +107,7 @@ func slowImage(c *harness.DockerCluster) (name string, most int64, release func(
 		c.Fatal(err)
 	}
 	pushed, err := registry.Push(c.Context(), c.Engine, local, "big:1")
-	if err != nil {
-		c.Fatal(err)
-	}
+	harness.FailOn(c.T, err)
 	if _, err := c.Engine.API.ImageRemove(c.Context(), local, mobyclient.ImageRemoveOptions{}); err != nil {
 		c.Fatal(err)
 	}

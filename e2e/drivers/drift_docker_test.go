@@ -75,18 +75,14 @@ func TestDockerInUse(t *testing.T) {
 	before := c.Serving()
 	for range 2 {
 		for _, one := range containers(c) {
-			if err := execInContainer(c, one.ID, "sh", "-c", "ls / >/data.txt; echo note >>/etc/passwd"); err != nil {
-				t.Fatal(err)
-			}
+			harness.FailOn(t, execInContainer(c, one.ID, "sh", "-c", "ls / >/data.txt; echo note >>/etc/passwd"))
 		}
 	}
 	for _, one := range containers(c) {
 		_, err := c.Engine.API.ContainerUpdate(t.Context(), one.ID, mobyclient.ContainerUpdateOptions{
 			Resources: &container.Resources{CPUShares: 77},
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, err)
 	}
 	c.Await("all that were changed are replaced", func() bool {
 		now := c.Serving()
@@ -114,9 +110,7 @@ func TestDockerOrphansAreRemoved(t *testing.T) {
 	c := harness.NewDockerCluster(t)
 	c.Must(c.Args(0)...)
 	customers := c.Customers(0.3)
-	if err := c.Node.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, c.Node.Kill())
 	instance := containers(c)[0]
 	name, id := strings.TrimPrefix(instance.Names[0], "/"), instance.Labels["instar.instance"]
 	labels := func(changes map[string]string) map[string]string {
@@ -137,9 +131,7 @@ func TestDockerOrphansAreRemoved(t *testing.T) {
 		now, _ := customers.Count()
 		return now >= from+100
 	})
-	if err := c.Node.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, c.Node.Start(t.Context()))
 	running := func(id string) bool {
 		got, err := c.Engine.API.ContainerInspect(t.Context(), id, mobyclient.ContainerInspectOptions{})
 		return err == nil && got.Container.State.Running
@@ -167,9 +159,7 @@ func TestDockerOrphansAreRemoved(t *testing.T) {
 func containers(c *harness.DockerCluster) []container.Summary {
 	c.Helper()
 	list, err := c.Engine.API.ContainerList(c.Context(), mobyclient.ContainerListOptions{})
-	if err != nil {
-		c.Fatal(err)
-	}
+	harness.FailOn(c.T, err)
 	return list.Items
 }
 
@@ -179,9 +169,7 @@ func runContainer(c *harness.DockerCluster, name string, labels map[string]strin
 	made, err := c.Engine.API.ContainerCreate(c.Context(), mobyclient.ContainerCreateOptions{
 		Name: name, Config: &container.Config{Image: c.Image, Cmd: []string{"-listen", ":8080"}, Labels: labels},
 	})
-	if err != nil {
-		c.Fatal(err)
-	}
+	harness.FailOn(c.T, err)
 	if _, err := c.Engine.API.ContainerStart(c.Context(), made.ID, mobyclient.ContainerStartOptions{}); err != nil {
 		c.Fatal(err)
 	}
@@ -214,9 +202,7 @@ func execInContainer(c *harness.DockerCluster, id string, command ...string) err
 func shopWithShell(c *harness.DockerCluster) string {
 	c.Helper()
 	shop, err := os.ReadFile(c.Program)
-	if err != nil {
-		c.Fatal(err)
-	}
+	harness.FailOn(c.T, err)
 	const name = "instar/shop-shell:1"
 	if _, err := c.Engine.Busybox(c.Context(), name, []dockertest.File{{Path: "shop", Data: shop, Mode: 0o755}},
 		`ENTRYPOINT ["/shop"]`); err != nil {

@@ -24,9 +24,7 @@ type host struct {
 func newHost(t *testing.T) *host {
 	t.Helper()
 	dir, err := node.TempDir() // instances can access it
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	t.Cleanup(func() {
 		if err := os.RemoveAll(dir); err != nil {
 			t.Error(err)
@@ -51,21 +49,15 @@ func (h *host) install(trailer string) {
 	if err == nil {
 		err = os.Rename(h.program+".new", h.program)
 	}
-	if err != nil {
-		h.Fatal(err)
-	}
+	harness.FailOn(h.T, err)
 }
 
 // look restarts instard, because it then compares the instances with their revisions immediately. Otherwise it does
 // so every five minutes.
 func (h *host) look() {
 	h.Helper()
-	if err := h.Node.Kill(); err != nil {
-		h.Fatal(err)
-	}
-	if err := h.Node.Start(h.Context()); err != nil {
-		h.Fatal(err)
-	}
+	harness.FailOn(h.T, h.Node.Kill())
+	harness.FailOn(h.T, h.Node.Start(h.Context()))
 }
 
 // replaced waits until three new instances serve and none of the old ones does.
@@ -100,9 +92,7 @@ func TestI10WhatServesStays(t *testing.T) {
 			h.told(h.program+" has changed since ", ": 3 instances will be replaced")
 		}},
 		{"the program is removed, and comes back", func(before map[string]core.InstanceView) {
-			if err := os.Rename(h.program, h.program+".away"); err != nil {
-				t.Fatal(err)
-			}
+			harness.FailOn(t, os.Rename(h.program, h.program+".away"))
 			h.look()
 			h.Await("status names the file", func() bool {
 				return strings.Contains(h.Must("status"), h.program+" is missing since ")
@@ -115,9 +105,7 @@ func TestI10WhatServesStays(t *testing.T) {
 			// otherwise the next attempt races with the comparison, and rightly replaces an instance if it wins
 			h.Births.Refuses.Store(true)
 			defer h.Births.Refuses.Store(false)
-			if err := os.Rename(h.program+".away", h.program); err != nil {
-				t.Fatal(err)
-			}
+			harness.FailOn(t, os.Rename(h.program+".away", h.program))
 			h.look()
 			h.Await("no drift is reported", func() bool { return len(h.Service().Drifts) == 0 && len(h.Instances()) == 3 })
 			h.same(before)

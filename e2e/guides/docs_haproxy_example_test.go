@@ -37,9 +37,7 @@ func TestDockerHAProxyExample(t *testing.T) {
 		Timeout: time.Minute, Target: m.relay("127.0.0.1:8080"), RevisionHeader: load.ShopRevisionHeader,
 		Streams: load.ShopStreams(0.3),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	t.Cleanup(func() { customers.Stop() })
 	m.do(commands[4])
 	for _, s := range harness.StepsOf(t, exampleREADME, "What has happened") {
@@ -72,9 +70,7 @@ func newMachine(t *testing.T) *machine {
 		}
 	})
 	dockerd, err := os.ReadFile(filepath.Join(engine.Dir, "dockerd.pid"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	cmd := exec.Command("nsenter", "--net=/proc/"+strings.TrimSpace(string(dockerd))+"/ns/net",
 		"unshare", "--mount", "--propagation", "private", "bash", "-euc", emptyMachine)
 	cmd.Env = append(os.Environ(), "CHECKOUT="+checkout(t), "BIN="+harness.Built.Bin, "ENGINE="+engine.Dir,
@@ -117,9 +113,7 @@ func checkout(t *testing.T) string {
 		os.DirFS(filepath.Join(harness.Built.Repository, example))); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.MkdirAll(filepath.Join(root, "build", "bin"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.MkdirAll(filepath.Join(root, "build", "bin"), 0o755))
 	for _, version := range []string{"1", "2"} {
 		build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-ldflags", "-X main.version="+version,
 			"-o", filepath.Join(root, "build", "shop", version, "shop"), "./examples/shop")
@@ -152,18 +146,12 @@ func (m *machine) do(s harness.Step) {
 func (m *machine) judge(result *load.Result) {
 	m.Helper()
 	api, err := client.New(fmt.Sprintf("unix:///proc/%s/root/tmp/instar-shop/instar.sock", m.pid))
-	if err != nil {
-		m.Fatal(err)
-	}
+	harness.FailOn(m.T, err)
 	defer api.Close()
 	records, err := judge.Read(m.Context(), api)
-	if err != nil {
-		m.Fatal(err)
-	}
+	harness.FailOn(m.T, err)
 	switches, err := judge.Switches(records, "shop")
-	if err != nil {
-		m.Fatal(err)
-	}
+	harness.FailOn(m.T, err)
 	if len(switches) != 3 || switches[1].To != 2 || switches[2].To != 1 {
 		m.Errorf("the route was switched %+v, want to 1, to 2 and back", switches)
 	}

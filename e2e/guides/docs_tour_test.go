@@ -24,18 +24,14 @@ func TestREADMETour(t *testing.T) {
 	soak.Only(t) // it runs the programs of `make tour`
 	t.Parallel()
 	dir, err := node.TempDir()
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	t.Cleanup(func() {
 		if err := os.RemoveAll(dir); err != nil {
 			t.Error(err)
 		}
 	})
 	port, err := node.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	here := strings.NewReplacer("/tmp/instar", filepath.Join(dir, "d"), "127.0.0.1:8080",
 		fmt.Sprintf("127.0.0.1:%d", port))
 	t.Cleanup(func() { // also if the test stops early
@@ -74,9 +70,7 @@ func TestREADMETour(t *testing.T) {
 // nodes. Only the directories differ.
 func TestThreeNodesOnOneMachine(t *testing.T) {
 	dir, err := node.TempDir()
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	t.Cleanup(func() {
 		for i := 1; i <= 3; i++ {
 			data := filepath.Join(dir, fmt.Sprint("n", i))
@@ -96,12 +90,8 @@ func TestThreeNodesOnOneMachine(t *testing.T) {
 	for i := 1; i <= 3; i++ {
 		name := fmt.Sprintf("n%d.hcl", i)
 		data, err := os.ReadFile(filepath.Join(harness.Built.Repository, "examples", "cluster", name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(here.Replace(string(data))), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, err)
+		harness.FailOn(t, os.WriteFile(filepath.Join(dir, name), []byte(here.Replace(string(data))), 0o600))
 	}
 	shell := harness.NewShell(t, "PATH="+harness.Built.Bin+":"+os.Getenv("PATH"))
 	for _, s := range harness.Tour(t, "docs/cluster.md", "Three nodes on one machine", 10) {
@@ -132,9 +122,7 @@ func awaitSockets(t *testing.T, dir, command string) {
 	}
 	for _, name := range names {
 		api, err := client.New("unix://" + filepath.Join(dir, name, "instar.sock"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, err)
 		waittest.For(t, "an answer of "+name, func() error {
 			_, err := api.Health(t.Context())
 			return err
@@ -156,9 +144,7 @@ func await(s *harness.Shell, step harness.Step, daemon *exec.Cmd) {
 	s.Daemon = daemon
 	var out lockedBuffer
 	s.Daemon.Env, s.Daemon.Stdout, s.Daemon.Stderr = s.Env, &out, &out
-	if err := s.Daemon.Start(); err != nil {
-		s.Fatal(err)
-	}
+	harness.FailOn(s.T, s.Daemon.Start())
 	waittest.For(s, step.Command, func() error {
 		if printed := out.String(); !step.Pattern().MatchString(printed) {
 			return fmt.Errorf("it printed\n%s\nthe page promises\n%s", printed, strings.Join(step.Output, "\n"))

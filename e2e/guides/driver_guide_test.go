@@ -26,17 +26,11 @@ const guideFile = "docs/drivers/guide.md"
 func newGuide(t *testing.T) *guide {
 	t.Helper()
 	data, err := os.ReadFile(filepath.Join(harness.Built.Repository, guideFile))
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	dir, err := node.TempDir()
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	listen, err := node.FreeAddress()
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	g := &guide{dir: filepath.Join(dir, "guide")}
 	t.Cleanup(func() {
 		if _, err := os.Stat(filepath.Join(g.dir, "data")); err == nil { // the test has stopped early
@@ -94,9 +88,7 @@ func (g *guide) files() {
 		if _, err := os.Stat(filepath.Dir(name)); err != nil {
 			continue
 		}
-		if err := os.WriteFile(name, []byte(block), 0o600); err != nil {
-			g.Fatal(err)
-		}
+		harness.FailOn(g.T, os.WriteFile(name, []byte(block), 0o600))
 	}
 }
 
@@ -104,9 +96,7 @@ func (g *guide) files() {
 func (g *guide) awaitDaemon() {
 	g.Helper()
 	api, err := client.New("unix://" + filepath.Join(g.dir, "data", "instar.sock"))
-	if err != nil {
-		g.Fatal(err)
-	}
+	harness.FailOn(g.T, err)
 	defer api.Close()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
@@ -127,9 +117,7 @@ func (g *guide) awaitDaemon() {
 func scriptDriver(t *testing.T) (binary, app string) {
 	t.Helper()
 	g := newGuide(t)
-	if err := os.MkdirAll(g.dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.MkdirAll(g.dir, 0o700))
 	g.follow("In another language", 6)
 	dir := filepath.Join(g.dir, "instar-compute-script")
 	return filepath.Join(dir, "dist", "instar-compute-script"), filepath.Join(dir, "test", "app.mjs")

@@ -51,9 +51,7 @@ func TestVendorKit(t *testing.T) {
 	g := generateDriver(t)
 	config := filepath.Join(t.TempDir(), "instard.hcl")
 	configure := func(target string) {
-		if err := os.WriteFile(config, []byte(kitConfig+target), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, os.WriteFile(config, []byte(kitConfig+target), 0o600))
 	}
 	configure("")
 	c := harness.StartCluster(t, node.Options{Config: config}, func(string) {})
@@ -74,9 +72,7 @@ func TestVendorKit(t *testing.T) {
 	awaitTarget(c, "acme")
 
 	spec := filepath.Join(t.TempDir(), "hello.hcl")
-	if err := os.WriteFile(spec, []byte(fmt.Sprintf(kitSpec, g.program, c.Listen)), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(spec, []byte(fmt.Sprintf(kitSpec, g.program, c.Listen)), 0o600))
 	c.Must("apply", "-yes", spec)
 	before := harness.Fetch(t, "http://"+c.Listen+"/")
 	if !strings.HasPrefix(before, "hello from hello-") {
@@ -91,9 +87,7 @@ func TestVendorKit(t *testing.T) {
 		}
 	}
 	refused()
-	if err := c.Node.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, c.Node.Kill())
 	if got := harness.Fetch(t, "http://"+c.Listen+"/"); got != before {
 		t.Errorf("without the daemon the service answers %q, it was %q", got, before)
 	}
@@ -101,9 +95,7 @@ func TestVendorKit(t *testing.T) {
 		!strings.Contains(out, "in use by target local") {
 		t.Errorf("driver remove without the daemon: exit code %d\n%s", code, out)
 	}
-	if err := c.Node.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, c.Node.Start(t.Context()))
 	upgradeDriver(c, g, before, data)
 	refused()
 
@@ -127,12 +119,8 @@ func upgradeDriver(c *harness.Cluster, g generated, before, data string) {
 	c.Helper()
 	main := filepath.Join(g.module, "main.go")
 	source, err := os.ReadFile(main)
-	if err != nil {
-		c.Fatal(err)
-	}
-	if err := os.WriteFile(main, bytes.Replace(source, []byte(`"0.1.0"`), []byte(`"0.2.0"`), 1), 0o600); err != nil {
-		c.Fatal(err)
-	}
+	harness.FailOn(c.T, err)
+	harness.FailOn(c.T, os.WriteFile(main, bytes.Replace(source, []byte(`"0.1.0"`), []byte(`"0.2.0"`), 1), 0o600))
 	build := exec.CommandContext(c.Context(), "go", "build", "-o", g.binary, ".")
 	build.Dir, build.Env = g.module, vendorEnv()
 	if out, err := build.CombinedOutput(); err != nil {

@@ -19,13 +19,9 @@ func TestScriptDriver(t *testing.T) {
 	t.Parallel()
 	binary, app := scriptDriver(t)
 	config := filepath.Join(t.TempDir(), "instard.hcl")
-	if err := os.WriteFile(config, []byte(fmt.Sprintf(scriptConfig, filepath.Dir(binary))), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(config, []byte(fmt.Sprintf(scriptConfig, filepath.Dir(binary))), 0o600))
 	c := harness.StartCluster(t, node.Options{Config: config}, func(dataDir string) {
-		if err := node.Lock(t.Context(), harness.Built.Bin, dataDir, binary); err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, node.Lock(t.Context(), harness.Built.Bin, dataDir, binary))
 	})
 	if out := c.Must("driver", "docs", "script"); !strings.Contains(out, "interpreter") ||
 		!strings.Contains(out, "list(string)") {
@@ -33,9 +29,7 @@ func TestScriptDriver(t *testing.T) {
 	}
 	apply := func(greeting string) (code int, out string) {
 		spec := filepath.Join(t.TempDir(), "greeter.hcl")
-		if err := os.WriteFile(spec, []byte(fmt.Sprintf(scriptSpec, app, greeting, c.Listen)), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, os.WriteFile(spec, []byte(fmt.Sprintf(scriptSpec, app, greeting, c.Listen)), 0o600))
 		return c.Instar("apply", "-yes", spec)
 	}
 	page := func(want string) {
@@ -54,13 +48,9 @@ func TestScriptDriver(t *testing.T) {
 	page("good evening from revision 2\n")
 	before := c.Running("greeter")
 
-	if err := c.Node.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, c.Node.Kill())
 	page("good evening from revision 2\n")
-	if err := c.Node.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, c.Node.Start(t.Context()))
 	c.Unchanged("greeter", before)
 
 	c.KillDriver("script")
@@ -82,9 +72,7 @@ func changeByHand(c *harness.Cluster, before map[string]string) {
 	if err != nil || len(scripts) != len(before) {
 		c.Fatalf("the scripts of %d instances: %v, %v", len(before), scripts, err)
 	}
-	if err := os.WriteFile(scripts[0], []byte("// not what was deployed\n"), 0o600); err != nil {
-		c.Fatal(err)
-	}
+	harness.FailOn(c.T, os.WriteFile(scripts[0], []byte("// not what was deployed\n"), 0o600))
 	c.KillDriver("script")
 	c.Await("the instance that was changed by hand is replaced", func() bool {
 		now, same := c.Running("greeter"), 0

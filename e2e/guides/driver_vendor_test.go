@@ -25,9 +25,7 @@ func vendorEnv() []string {
 func vendorDriver(t *testing.T) (binary, program string) {
 	t.Helper()
 	module := t.TempDir()
-	if err := os.CopyFS(module, os.DirFS("../examples/driver-compute-program")); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.CopyFS(module, os.DirFS("../examples/driver-compute-program")))
 	edit := exec.Command("go", "mod", "edit",
 		"-replace", "github.com/instarhq/instar/sdk="+filepath.Join(harness.Built.Repository, "sdk"))
 	edit.Dir = module
@@ -45,9 +43,7 @@ func vendorDriver(t *testing.T) (binary, program string) {
 	list := exec.Command("go", "list", "-deps", ".")
 	list.Dir, list.Env = module, vendorEnv()
 	deps, err := list.Output()
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	for dep := range strings.FieldsSeq(string(deps)) {
 		if strings.HasPrefix(dep, "github.com/instarhq/instar") && !strings.HasPrefix(dep, "github.com/instarhq/instar/sdk") {
 			t.Errorf("the vendor's driver depends on %s", dep)
@@ -63,14 +59,10 @@ func TestVendorDriver(t *testing.T) {
 	t.Parallel()
 	binary, program := vendorDriver(t)
 	config := filepath.Join(t.TempDir(), "instard.hcl")
-	if err := os.WriteFile(config, []byte(fmt.Sprintf(vendorConfig, filepath.Dir(binary))), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(config, []byte(fmt.Sprintf(vendorConfig, filepath.Dir(binary))), 0o600))
 	c := harness.StartCluster(t, node.Options{Config: config}, func(dataDir string) {
 		// This is not a bundled driver, so the operator must allow it.
-		if err := node.Lock(t.Context(), harness.Built.Bin, dataDir, binary); err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, node.Lock(t.Context(), harness.Built.Bin, dataDir, binary))
 	})
 	if out := c.Must("driver", "list"); !strings.Contains(out, "program") {
 		t.Errorf("driver list does not have it:\n%s", out)
@@ -84,30 +76,22 @@ func TestVendorDriver(t *testing.T) {
 		t.Errorf("driver verify does not name its checks:\n%s", out)
 	}
 	spec := filepath.Join(t.TempDir(), "hello.hcl")
-	if err := os.WriteFile(spec, []byte(fmt.Sprintf(vendorSpec, program, c.Listen)), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(spec, []byte(fmt.Sprintf(vendorSpec, program, c.Listen)), 0o600))
 	c.Must("apply", "-yes", spec)
 	if got := harness.Fetch(t, "http://"+c.Listen+"/"); !strings.HasPrefix(got, "hello from hello-") {
 		t.Errorf("the service answers %q", got)
 	}
 	wrong := strings.Replace(fmt.Sprintf(vendorSpec, program, c.Listen), "args", "arsg", 1)
-	if err := os.WriteFile(spec, []byte(wrong), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(spec, []byte(wrong), 0o600))
 	if code, out := c.Instar("apply", "-yes", spec); code != 1 || !strings.Contains(out, "hello.hcl:5") ||
 		!strings.Contains(out, "arsg") {
 		t.Errorf("an attribute that the driver does not have: exit code %d, want 1 and the place\n%s", code, out)
 	}
-	if err := c.Node.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, c.Node.Kill())
 	if got := harness.Fetch(t, "http://"+c.Listen+"/"); !strings.HasPrefix(got, "hello from hello-") {
 		t.Errorf("without the daemon the service answers %q", got)
 	}
-	if err := c.Node.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, c.Node.Start(t.Context()))
 }
 
 const vendorConfig = `

@@ -75,9 +75,7 @@ func (c *Cluster) Recovery() (core.RecoveryView, bool) {
 	if core.IsNotFound(err) {
 		return view, false
 	}
-	if err != nil {
-		c.Fatal(err)
-	}
+	FailOn(c.T, err)
 	return view, true
 }
 
@@ -88,9 +86,7 @@ func (c *Cluster) Restore(file string, args ...string) {
 	if out, err := exec.Command(filepath.Join(Built.Bin, "instard"), command...).CombinedOutput(); err != nil {
 		c.Fatalf("instard %s: %v\n%s", strings.Join(command, " "), err, out)
 	}
-	if err := c.Node.Start(c.Context()); err != nil {
-		c.Fatal(err)
-	}
+	FailOn(c.T, c.Node.Start(c.Context()))
 }
 
 // Saved returns the manifest of a snapshot.
@@ -107,14 +103,10 @@ func (c *Cluster) Saved(file string, args ...string) core.Manifest {
 // LoseMachine kills everything that the node runs, and deletes its data directory.
 func (c *Cluster) LoseMachine() {
 	c.Helper()
-	if err := c.Node.Kill(); err != nil {
-		c.Fatal(err)
-	}
+	FailOn(c.T, c.Node.Kill())
 	for _, running := range []map[string]int{c.Drivers(), c.Births.Alive()} {
 		for _, pid := range running {
-			if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
-				c.Fatal(err)
-			}
+			FailOn(c.T, syscall.Kill(pid, syscall.SIGKILL))
 		}
 	}
 	c.Await("nothing runs", func() bool { return len(c.Births.Alive()) == 0 })

@@ -38,9 +38,7 @@ func NewCluster(t *testing.T) *Cluster {
 func StartCluster(t *testing.T, options node.Options, prepare func(dataDir string)) *Cluster {
 	t.Helper()
 	dir, err := node.TempDir()
-	if err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, err)
 	t.Cleanup(func() {
 		if err := os.RemoveAll(dir); err != nil {
 			t.Error(err)
@@ -48,9 +46,7 @@ func StartCluster(t *testing.T, options node.Options, prepare func(dataDir strin
 	})
 	c := &Cluster{T: t, Dir: dir, Births: NewRegister(t)}
 	c.Listen, err = node.FreeAddress()
-	if err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, err)
 	options.DataDir = filepath.Join(dir, "d")
 	if options.Bin == "" {
 		options.Bin = Built.Bin
@@ -60,9 +56,7 @@ func StartCluster(t *testing.T, options node.Options, prepare func(dataDir strin
 	if c.Node != nil {
 		t.Cleanup(c.tearDown)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, err)
 	return c
 }
 
@@ -83,9 +77,7 @@ func (c *Cluster) tearDown() {
 // reportRaces fails the test if an instard or a driver reported a data race.
 func (c *Cluster) reportRaces() {
 	logs, err := filepath.Glob(c.Node.LogPath())
-	if err != nil {
-		c.Fatal(err)
-	}
+	FailOn(c.T, err)
 	err = filepath.WalkDir(filepath.Join(c.Dir, "d"), func(path string, entry os.DirEntry, err error) error {
 		if err == nil && !entry.IsDir() && strings.HasSuffix(path, ".log") {
 			logs = append(logs, path)
@@ -162,9 +154,7 @@ func (c *Cluster) Refuse(variables ...string) string {
 func (c *Cluster) Service() core.ServiceView {
 	c.Helper()
 	view, err := c.Node.API.Service(c.Context(), "shop", 0)
-	if err != nil {
-		c.Fatal(err)
-	}
+	FailOn(c.T, err)
 	return view
 }
 
@@ -172,9 +162,7 @@ func (c *Cluster) Service() core.ServiceView {
 func (c *Cluster) Instances() map[string]core.InstanceView {
 	c.Helper()
 	page, err := c.Node.API.Instances(c.Context(), client.List{Service: "shop", Limit: 1000})
-	if err != nil {
-		c.Fatal(err)
-	}
+	FailOn(c.T, err)
 	found := map[string]core.InstanceView{}
 	for _, v := range page.Items {
 		found[v.Instance.ID] = v
@@ -217,9 +205,7 @@ func (c *Cluster) Customers(scale float64) *load.Run {
 	run, err := load.Start(c.Context(), load.Config{
 		Target: c.Listen, RevisionHeader: load.ShopRevisionHeader, Timeout: time.Minute, Streams: load.ShopStreams(scale),
 	})
-	if err != nil {
-		c.Fatal(err)
-	}
+	FailOn(c.T, err)
 	c.Cleanup(func() { run.Stop() })
 	return run
 }
@@ -228,9 +214,7 @@ func (c *Cluster) Customers(scale float64) *load.Run {
 func (c *Cluster) Records() []core.Record {
 	c.Helper()
 	records, err := judge.Read(c.Context(), c.Node.API)
-	if err != nil {
-		c.Fatal(err)
-	}
+	FailOn(c.T, err)
 	return records
 }
 
@@ -238,9 +222,7 @@ func (c *Cluster) Records() []core.Record {
 func (c *Cluster) Satisfied(result *load.Result) {
 	c.Helper()
 	served, err := judge.Serving(c.Records(), "shop")
-	if err != nil {
-		c.Fatal(err)
-	}
+	FailOn(c.T, err)
 	for _, line := range result.Failures(10) {
 		c.Errorf("I8: failed: %s", line)
 	}
@@ -260,9 +242,7 @@ func (c *Cluster) Satisfied(result *load.Result) {
 func (c *Cluster) Hold(check func([]core.Record) ([]string, error)) {
 	c.Helper()
 	broken, err := check(c.Records())
-	if err != nil {
-		c.Fatal(err)
-	}
+	FailOn(c.T, err)
 	for i, line := range broken {
 		if i < 10 {
 			c.Error(line)

@@ -16,9 +16,7 @@ import (
 func (c *Cluster) Seq() uint64 {
 	c.Helper()
 	health, err := c.Node.API.Health(c.Context())
-	if err != nil {
-		c.Fatal(err)
-	}
+	FailOn(c.T, err)
 	return health.Seq
 }
 
@@ -48,9 +46,7 @@ func (c *Cluster) Crash(what string, at func(core.Event) bool, args ...string) {
 			c.Fatalf("%s was not seen: %v", what, err)
 		}
 		if event.Kind != "" && at(event) {
-			if err := c.Node.Kill(); err != nil {
-				c.Fatal(err)
-			}
+			FailOn(c.T, c.Node.Kill())
 			killed = true
 			break
 		}
@@ -58,9 +54,7 @@ func (c *Cluster) Crash(what string, at func(core.Event) bool, args ...string) {
 	if !killed {
 		c.Fatalf("%s was not seen", what)
 	}
-	if err := c.Node.Start(c.Context()); err != nil {
-		c.Fatal(err)
-	}
+	FailOn(c.T, c.Node.Start(c.Context()))
 	<-done
 }
 
@@ -117,12 +111,8 @@ func (c *Cluster) Settles(what string, want int) {
 // Restart restarts instard with the current configuration.
 func (c *Cluster) Restart() {
 	c.Helper()
-	if err := c.Node.Kill(); err != nil {
-		c.Fatal(err)
-	}
-	if err := c.Node.Start(c.Context()); err != nil {
-		c.Fatal(err)
-	}
+	FailOn(c.T, c.Node.Kill())
+	FailOn(c.T, c.Node.Start(c.Context()))
 }
 
 // Event waits for an event in the log.

@@ -170,14 +170,10 @@ func (k *Customers) Leave(t *testing.T) {
 func Fetch(t *testing.T, url string) string {
 	t.Helper()
 	res, err := http.Get(url)
-	if err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, err)
 	defer func() { _ = res.Body.Close() }()
 	body, err := io.ReadAll(res.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, err)
 	return string(body)
 }
 

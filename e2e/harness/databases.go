@@ -109,9 +109,7 @@ func (c *Cluster) ApplyRedisWith(volume, more string) *RedisClient {
     hold = "3m"
   }
 %s}`, Built.Hello, c.Births.URL, volume, c.Listen, more)
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		c.Fatal(err)
-	}
+	FailOn(c.T, os.WriteFile(file, []byte(text), 0o600))
 	c.Must("apply", "-yes", file)
 	r := &RedisClient{Address: c.Listen, Stop: make(chan struct{})}
 	r.Group.Go(r.Run)

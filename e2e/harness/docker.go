@@ -65,13 +65,9 @@ func DockerClusterBehind(t *testing.T, traffic string) *DockerCluster {
 		}
 	})
 	shop, err := containerShop()
-	if err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, err)
 	data, err := os.ReadFile(shop)
-	if err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, err)
 	if _, err := engine.Import(t.Context(), ShopImage, []dockertest.File{{Path: "shop", Data: data, Mode: 0o755}},
 		`ENTRYPOINT ["/shop"]`); err != nil {
 		t.Fatal(err)
@@ -80,9 +76,7 @@ func DockerClusterBehind(t *testing.T, traffic string) *DockerCluster {
 	text := fmt.Sprintf(
 		"node {\n  name = \"n1\"\n}\ncompute \"docker\" \"local\" {\n  endpoint = %q\n  address  = %q\n}\n%s\n",
 		engine.Endpoint, engine.Address, traffic)
-	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, os.WriteFile(config, []byte(text), 0o600))
 	c := &DockerCluster{Engine: engine, Program: shop, Image: ShopImage, Starts: &Starts{Of: map[string]int{}}}
 	c.count(t)
 	c.Cluster = StartCluster(t, node.Options{Config: config}, func(string) {})
@@ -156,13 +150,9 @@ func (c *DockerCluster) Settled(what string) {
 // RestartEngine kills dockerd, waits until instard has noticed, and starts it again.
 func (c *DockerCluster) RestartEngine() {
 	c.Helper()
-	if err := c.Engine.Kill(); err != nil {
-		c.Fatal(err)
-	}
+	FailOn(c.T, c.Engine.Kill())
 	c.Await("the target is unhealthy", func() bool { return !c.targetHealthy() })
-	if err := c.Engine.Run(c.Context()); err != nil {
-		c.Fatal(err)
-	}
+	FailOn(c.T, c.Engine.Run(c.Context()))
 	c.Await("the target is healthy", c.targetHealthy)
 }
 

@@ -70,9 +70,7 @@ func (c *Cluster) KillDriver(name string) {
 	c.Helper()
 	process := "compute_" + name + "_local"
 	first := c.DriverPid(process)
-	if err := syscall.Kill(first, syscall.SIGKILL); err != nil {
-		c.Fatal(err)
-	}
+	FailOn(c.T, syscall.Kill(first, syscall.SIGKILL))
 	c.DriverPid(process, first)
 	c.Await("the driver is healthy", func() bool {
 		_, out := c.Instar("driver", "show", name)
@@ -84,9 +82,7 @@ func (c *Cluster) KillDriver(name string) {
 func (c *Cluster) Running(service string) map[string]string {
 	c.Helper()
 	page, err := c.Node.API.Instances(c.Context(), client.List{Service: service, Limit: 1000})
-	if err != nil {
-		c.Fatal(err)
-	}
+	FailOn(c.T, err)
 	found := map[string]string{}
 	for _, v := range page.Items {
 		if v.Instance.Desired == core.DesiredRun && v.Status != nil && v.Status.Healthy {

@@ -31,9 +31,7 @@ func StartHAProxy(t *testing.T, checkInterval string) (b *balancer.Balancer, tar
 	t.Helper()
 	need.Program(t, "haproxy")
 	b, err := balancer.New(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, err)
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("HAProxy's last words:\n%s", b.Log())
@@ -50,8 +48,6 @@ func HAProxyCluster(t *testing.T) (*Cluster, *balancer.Balancer) {
 	t.Helper()
 	b, target := StartHAProxy(t, "200ms")
 	config := filepath.Join(b.Dir(), "instard.hcl")
-	if err := os.WriteFile(config, []byte(HAProxyConfig+target), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, os.WriteFile(config, []byte(HAProxyConfig+target), 0o600))
 	return StartCluster(t, node.Options{Config: config}, func(string) {}), b
 }

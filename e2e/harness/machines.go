@@ -42,22 +42,16 @@ func NewMachinesWith(t *testing.T, bin string) *Machines {
 	need.Root(t)
 	need.Processor(t)
 	dir, err := node.TempDir()
-	if err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, err)
 	ctx, cancel := context.WithTimeout(context.Background(), MembersLimit)
 	t.Cleanup(cancel)
 	m := &Machines{T: t, Dir: dir, Births: filepath.Join(dir, "births"), Ctx: ctx}
-	if err := os.WriteFile(m.Births, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, os.WriteFile(m.Births, nil, 0o600))
 	if err := os.Chmod(m.Births, 0o666); err != nil { // instances run as other users
 		t.Fatal(err)
 	}
 	m.Lab, err = lab.New(ctx, 3)
-	if err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, err)
 	manual := manualConfiguration(t)
 	m.Cluster, err = node.StartCluster(ctx, node.ClusterOptions{
 		Bin: bin, Dir: dir, Voters: 3, Host: m.Lab.Address, Wrap: m.Lab.Wrap,
@@ -68,9 +62,7 @@ func NewMachinesWith(t *testing.T, bin string) *Machines {
 		},
 	})
 	t.Cleanup(m.tearDown)
-	if err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, err)
 	return m
 }
 
@@ -78,9 +70,7 @@ func NewMachinesWith(t *testing.T, bin string) *Machines {
 func manualConfiguration(t *testing.T) string {
 	t.Helper()
 	data, err := os.ReadFile(filepath.Join(Built.Repository, "docs/cluster.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, err)
 	_, text, found := strings.Cut(string(data), "```hcl\n")
 	text, _, closed := strings.Cut(text, "```")
 	if !found || !closed || !strings.Contains(text, "cluster {") {
@@ -129,15 +119,11 @@ func (m *Machines) Customers(scale float64) []*load.Run {
 	var runs []*load.Run
 	for i := range m.Nodes {
 		target, err := m.Lab.Forward(m.Ctx, i+1, ShopAddress)
-		if err != nil {
-			m.Fatal(err)
-		}
+		FailOn(m.T, err)
 		run, err := load.Start(m.Ctx, load.Config{
 			Target: target, RevisionHeader: load.ShopRevisionHeader, Timeout: time.Minute, Streams: load.ShopStreams(scale),
 		})
-		if err != nil {
-			m.Fatal(err)
-		}
+		FailOn(m.T, err)
 		m.Cleanup(func() { run.Stop() })
 		runs = append(runs, run)
 	}
@@ -149,13 +135,9 @@ func (m *Machines) Satisfied(runs []*load.Run) {
 	m.Helper()
 	FailOn(m.T, m.Nodes[0].AwaitReady(m.Ctx)) // the test may have just started it again
 	records, err := judge.Read(m.Ctx, m.Nodes[0].API)
-	if err != nil {
-		m.Fatal(err)
-	}
+	FailOn(m.T, err)
 	served, err := judge.Serving(records, "shop")
-	if err != nil {
-		m.Fatal(err)
-	}
+	FailOn(m.T, err)
 	for i, run := range runs {
 		result := run.Stop()
 		if n := result.Failed(); n > 0 {

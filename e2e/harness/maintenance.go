@@ -49,12 +49,8 @@ func newMaintainedBy(
 	dir := t.TempDir()
 	script := filepath.Join(dir, "update")
 	write := func(name, text string, mode os.FileMode) {
-		if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(name, []byte(text), mode); err != nil {
-			t.Fatal(err)
-		}
+		FailOn(t, os.MkdirAll(filepath.Dir(name), 0o700))
+		FailOn(t, os.WriteFile(name, []byte(text), mode))
 	}
 	write(script, fmt.Sprintf(update, dir), 0o700)
 	for _, name := range []string{"n1", "n2", "n3"} {
@@ -112,9 +108,7 @@ func (m *Maintained) File(t *testing.T, name string, there bool) {
 	} else {
 		err = os.Remove(path)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, err)
 }
 
 // Exists reports whether the folder of the test has a file.
@@ -129,9 +123,7 @@ func (m *Maintained) Begin(t *testing.T, names ...string) string {
 	p, err := m.Nodes[0].API.StartPatch(m.Ctx, client.Write{Reason: "test"}, core.PatchRequest{
 		Nodes: names, AllNodes: len(names) == 0, Run: true,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, err)
 	return p.ID
 }
 

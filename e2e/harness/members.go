@@ -48,9 +48,7 @@ func NewMembersBy(
 	ctx, cancel := context.WithTimeout(context.Background(), MembersLimit)
 	t.Cleanup(cancel)
 	hosts, err := lab.New(ctx, 4)
-	if err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, err)
 	t.Cleanup(func() {
 		var errs []error
 		for i := 1; i <= 4; i++ {
@@ -85,9 +83,7 @@ func Neighbours(t *testing.T, change ...func(*node.ClusterOptions)) (*Members, c
 func startMembers(ctx context.Context, t *testing.T, bin string, change ...func(*node.ClusterOptions)) *node.Cluster {
 	t.Helper()
 	dir, err := node.TempDir()
-	if err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, err)
 	options := node.ClusterOptions{
 		Bin: bin, Dir: dir, Voters: 3, Member: `node_grace = "60s"`,
 		Host: func(int) string { return "127.0.0.1" },
@@ -110,9 +106,7 @@ func startMembers(ctx context.Context, t *testing.T, bin string, change ...func(
 			t.Error(err)
 		}
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, err)
 	return c
 }
 
@@ -148,9 +142,7 @@ func Serve(ctx context.Context, t *testing.T, m *Members) []string {
   }
 %s  rollout { bake = "1s" }
 }`, Built.Hello+"/hello", routes.String())
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, os.WriteFile(file, []byte(text), 0o600))
 	if out, err := m.Nodes[2].CLI(ctx, "apply", "-yes", file); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -30,9 +30,7 @@ type Register struct {
 
 // NewFileRegister is for instances on hosts that cannot connect to the test.
 func NewFileRegister(t *testing.T, path string) *Register {
-	if err := os.WriteFile(path, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, os.WriteFile(path, nil, 0o600))
 	if err := os.Chmod(path, 0o666); err != nil { //nolint:gosec // instances run as other users
 		t.Fatal(err)
 	}

@@ -33,9 +33,7 @@ func Tour(t *testing.T, file, title string, least int) []Step {
 func StepsOf(t *testing.T, file, title string) []Step {
 	t.Helper()
 	data, err := os.ReadFile(filepath.Join(Built.Repository, file))
-	if err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, err)
 	_, section, found := strings.Cut(string(data), "\n## "+title+"\n")
 	section, _, ended := strings.Cut(section, "\n## ")
 	if !found || !ended {
@@ -94,17 +92,11 @@ func NewShell(t *testing.T, env ...string) *Shell {
 func StartShell(t *testing.T, cmd *exec.Cmd) *Shell {
 	t.Helper()
 	in, err := cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, err)
 	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, err)
 	cmd.Stderr = cmd.Stdout
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, cmd.Start())
 	s := &Shell{T: t, in: in, out: bufio.NewReader(out), Env: cmd.Env}
 	t.Cleanup(func() {
 		s.StopDaemon()

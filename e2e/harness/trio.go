@@ -47,9 +47,7 @@ func EmptyTrio(t *testing.T, bin string, change ...func(*node.ClusterOptions)) *
 	t.Helper()
 	m, ctx := NewMembersOf(t, bin, change...)
 	dir, err := node.TempDir()
-	if err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, err)
 	t.Cleanup(func() {
 		if err := os.RemoveAll(dir); err != nil {
 			t.Error(err)
@@ -91,9 +89,7 @@ func (tr *Trio) ApplyBy(t *testing.T, through int, greeting string, count int, r
     keep_previous = "0s"
 %s  }
 }`, count, Built.Hello, tr.Births.URL, greeting, routes.String(), rollout)
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, os.WriteFile(file, []byte(text), 0o600))
 	tr.Must(t, through, "apply", "-yes", file)
 }
 
@@ -167,9 +163,7 @@ func (tr *Trio) OnceEach(t *testing.T) {
 func (tr *Trio) OneRoot(t *testing.T) {
 	t.Helper()
 	first, err := tr.Nodes[0].API.Head(tr.Ctx, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, err)
 	for i, n := range tr.Nodes[1:] {
 		tr.Await(t, tr.Names[i+1]+" has every record", func() bool {
 			head, err := n.API.Head(tr.Ctx, first.Size)
@@ -216,15 +210,11 @@ func (tr *Trio) Served(at int) bool {
 func (tr *Trio) Lose(t *testing.T) {
 	t.Helper()
 	for _, n := range tr.Nodes {
-		if err := n.Kill(); err != nil {
-			t.Fatal(err)
-		}
+		FailOn(t, n.Kill())
 	}
 	for i, n := range tr.Nodes {
 		for _, lost := range []string{"store", "identity", "cluster.json"} {
-			if err := os.RemoveAll(filepath.Join(n.DataDir(), lost)); err != nil {
-				t.Fatal(err)
-			}
+			FailOn(t, os.RemoveAll(filepath.Join(n.DataDir(), lost)))
 		}
 		if err := n.StartAgain(tr.Ctx); err != nil {
 			t.Fatalf("%s: %v", tr.Names[i], err)
@@ -237,26 +227,16 @@ func (tr *Trio) Lead(t *testing.T, names []string) {
 	t.Helper()
 	for {
 		at, err := tr.Leader(tr.Ctx)
-		if err != nil {
-			t.Fatal(err)
-		}
+		FailOn(t, err)
 		for _, name := range names {
 			if tr.Names[at] == name {
 				return
 			}
 		}
-		if err := tr.Nodes[at].Pause(); err != nil {
-			t.Fatal(err)
-		}
+		FailOn(t, tr.Nodes[at].Pause())
 		_, err = tr.Leader(tr.Ctx, tr.Names[at])
-		if err := tr.Nodes[at].Continue(); err != nil {
-			t.Fatal(err)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := tr.AwaitVoters(tr.Ctx, 3); err != nil {
-			t.Fatal(err)
-		}
+		FailOn(t, tr.Nodes[at].Continue())
+		FailOn(t, err)
+		FailOn(t, tr.AwaitVoters(tr.Ctx, 3))
 	}
 }

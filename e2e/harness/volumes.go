@@ -70,9 +70,7 @@ func (c *Cluster) VolumeSnapshots() map[string]core.VolumeSnapshot { return c.Sn
 func (c *Cluster) SnapshotsOf(service string) map[string]core.VolumeSnapshot {
 	c.Helper()
 	page, err := c.Node.API.VolumeSnapshots(c.Context(), client.List{Service: service, Limit: 1000})
-	if err != nil {
-		c.Fatal(err)
-	}
+	FailOn(c.T, err)
 	found := map[string]core.VolumeSnapshot{}
 	for _, s := range page.Items {
 		found[s.Name] = s

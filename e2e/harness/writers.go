@@ -78,15 +78,9 @@ func (w *Writers) Judge(t *testing.T) {
 func (w *Writers) Read(t *testing.T) []byte {
 	t.Helper()
 	res, err := (&http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: w.Dial}}).Get(w.URL)
-	if err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, err)
 	data, err := io.ReadAll(res.Body)
-	if err := res.Body.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	FailOn(t, res.Body.Close())
+	FailOn(t, err)
 	return data
 }

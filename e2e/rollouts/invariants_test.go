@@ -62,17 +62,11 @@ func TestI3InstancesNeverChange(t *testing.T) {
 	t.Parallel()
 	c := harness.NewCluster(t)
 	source := filepath.Join(c.Dir, "source")
-	if err := os.CopyFS(source, os.DirFS(harness.Built.Shop)); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.CopyFS(source, os.DirFS(harness.Built.Shop)))
 	c.Deploy("version=1", "artifact="+source, "banner=as deployed")
 	before := c.Serving()
-	if err := os.Remove(filepath.Join(source, "announce")); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(source, "shop"), []byte("#!/bin/sh\nexit 1\n"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.Remove(filepath.Join(source, "announce")))
+	harness.FailOn(t, os.WriteFile(filepath.Join(source, "shop"), []byte("#!/bin/sh\nexit 1\n"), 0o755))
 	var replaced string
 	for id := range before {
 		replaced = id
@@ -110,9 +104,7 @@ func TestI5NothingIsDestroyedInUse(t *testing.T) {
 	customers, err := load.Start(t.Context(), load.Config{
 		Timeout: time.Minute, Target: c.Listen, RevisionHeader: load.ShopRevisionHeader, Streams: streams,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	for _, version := range []string{"2", "3", "4"} {
 		c.Deploy("version="+version, "keep_previous=0s", "bake=0s")
 		c.Await("the old revision is gone", func() bool {
@@ -143,9 +135,7 @@ func TestI7OlderTrafficStateNeverWins(t *testing.T) {
 	c.Satisfied(customers.Stop())
 	c.Hold(judge.Ordered)
 	route, err := c.Node.API.Route(t.Context(), "shop")
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	c.Await("the data plane has the newest generation", func() bool {
 		now, err := c.Node.API.Route(t.Context(), "shop")
 		return err == nil && len(now.Statuses) == 1 && now.Statuses[0].Generation >= route.Route.Generation
@@ -183,17 +173,13 @@ func TestI9LifeGoesOnWithoutControlPlane(t *testing.T) {
 	c.Deploy("version=1")
 	customers := c.Customers(0.5)
 	before := c.Births.Alive()
-	if err := c.Node.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, c.Node.Kill())
 	from, _ := customers.Count()
 	c.Await("300 customers were served without a control plane", func() bool {
 		now, _ := customers.Count()
 		return now >= from+300
 	})
-	if err := c.Node.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, c.Node.Start(t.Context()))
 	c.Deploy("version=2") // instard works again
 	c.Satisfied(customers.Stop())
 	after := c.Births.Alive()

@@ -17,9 +17,7 @@ import (
 func declareWeb(t *testing.T, body string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "web.hcl")
-	if err := os.WriteFile(file, []byte("service \"web\" {\n"+body+"\n}\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(file, []byte("service \"web\" {\n"+body+"\n}\n"), 0o600))
 	return file
 }
 
@@ -34,9 +32,7 @@ func TestPlanRefusesWhatTheTargetForbids(t *testing.T) {
 	dir, allowed := t.TempDir(), t.TempDir()
 	config := filepath.Join(dir, "instard.hcl")
 	text := fmt.Sprintf("node { name = \"n1\" }\ncompute \"process\" \"local\" {}\nvolumes { allow = [%q] }\n", allowed)
-	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(config, []byte(text), 0o600))
 	c := harness.StartCluster(t, node.Options{Config: config}, func(string) {})
 	c.Await("the driver is published", func() bool {
 		drivers, err := c.Node.API.Drivers(t.Context(), client.List{})

@@ -49,9 +49,7 @@ func TestNginxConfigurationIsReplaced(t *testing.T) {
 			}},
 		},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	t.Cleanup(func() { customers.Stop() })
 	for _, greeting := range []string{"two", "three"} {
 		apply(greeting)
@@ -61,9 +59,7 @@ func TestNginxConfigurationIsReplaced(t *testing.T) {
 	}
 	result := customers.Stop()
 	switches, err := judge.Switches(c.Records(), "nginx")
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	if len(switches) != 3 {
 		t.Errorf("%d switches, want 3", len(switches))
 	}

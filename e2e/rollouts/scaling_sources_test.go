@@ -81,9 +81,7 @@ func (p *prometheus) kill() {
 func explained(c *harness.Cluster) core.ScaleDecision {
 	c.Helper()
 	explanation, err := c.Node.API.ExplainScaling(c.Context(), "shop")
-	if err != nil {
-		c.Fatal(err)
-	}
+	harness.FailOn(c.T, err)
 	return explanation.Decision
 }
 
@@ -166,9 +164,7 @@ func startVisitors(c *harness.Cluster, stream load.Stream) *visitors {
 	run, err := load.Start(c.Context(), load.Config{
 		Target: c.Listen, Timeout: time.Minute, Streams: []load.Stream{stream},
 	})
-	if err != nil {
-		c.Fatal(err)
-	}
+	harness.FailOn(c.T, err)
 	c.Cleanup(func() { run.Stop() })
 	return &visitors{c, run}
 }

@@ -46,19 +46,13 @@ func TestScalingFollowsTheLoad(t *testing.T) {
 	more := m.Customers(0.2) // 160 in total, and messages on WebSockets
 	m.Await("more instances", func() bool { return shop().Service.Count > 3 })
 	leader, err := m.Leader(m.Ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := m.Nodes[leader].Kill(); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
+	harness.FailOn(t, m.Nodes[leader].Kill())
 	at = (leader + 1) % 3
 	if _, err := m.Leader(m.Ctx, m.Names[leader]); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.Nodes[leader].StartAgain(m.Ctx); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, m.Nodes[leader].StartAgain(m.Ctx))
 	reached := shop().Service.Count
 	scaling(m, at, "2")
 	if now := shop().Service.Count; now < reached {
@@ -73,13 +67,9 @@ func TestScalingFollowsTheLoad(t *testing.T) {
 	m.Satisfied(usual)
 
 	records, err := judge.Read(m.Ctx, m.Nodes[at].API)
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	broken, err := judge.All(records)
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	for _, line := range broken[:min(len(broken), 10)] {
 		t.Error(line)
 	}

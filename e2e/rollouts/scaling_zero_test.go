@@ -94,9 +94,7 @@ func TestServiceWithoutVisitorsHasNoInstance(t *testing.T) {
 	t.Parallel()
 	m, ctx := harness.NewMembers(t)
 	dir, err := node.TempDir()
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	t.Cleanup(func() {
 		if err := os.RemoveAll(dir); err != nil {
 			t.Error(err)
@@ -119,20 +117,14 @@ func TestServiceWithoutVisitorsHasNoInstance(t *testing.T) {
 	s.asleep(2)
 
 	leader, err := s.Leader(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	others := []int{(leader + 1) % 3, (leader + 2) % 3}
 	before := s.visit("good morning", others...)
-	if err := s.Nodes[leader].Kill(); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, s.Nodes[leader].Kill())
 	after := s.visit("good morning", others...)
 	before()
 	after()
-	if err := s.Nodes[leader].StartAgain(ctx); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, s.Nodes[leader].StartAgain(ctx))
 	s.asleep(others[0])
 	out, err := s.Nodes[others[0]].CLI(ctx, "scale", "explain", "hello")
 	if err != nil || !strings.Contains(out, "the first request waits about") {

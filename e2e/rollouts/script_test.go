@@ -33,9 +33,7 @@ func TestScripts(t *testing.T) {
 			t.Parallel()
 			c := harness.NewCluster(t)
 			spec, err := filepath.Abs("testdata/shop.hcl")
-			if err != nil {
-				t.Fatal(err)
-			}
+			harness.FailOn(t, err)
 			testscript.Run(t, testscript.Params{
 				Files: []string{script}, RequireExplicitExec: true,
 				Setup: func(e *testscript.Env) error {

@@ -57,18 +57,14 @@ func TestStatusSaysWhatCanBeReached(t *testing.T) {
 		return func(s *core.Status) bool { return s.Leader != "" && s.Services[0].Healthy == n }
 	}
 	awaitStatus(ctx, t, c.Nodes[0], "3 healthy", healthy(3))
-	if err := c.Nodes[1].Kill(); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, c.Nodes[1].Kill())
 	s := awaitStatus(ctx, t, c.Nodes[0], "2 healthy while n2 is down", healthy(2))
 	if troubles := s.Services[0].Troubles; len(troubles) != 1 ||
 		!strings.Contains(troubles[0].Message, "node n2 is unreachable") {
 		t.Errorf("troubles %+v", troubles)
 	}
 
-	if err := c.Nodes[2].Kill(); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, c.Nodes[2].Kill())
 	s = awaitStatus(ctx, t, c.Nodes[0], "no leader", func(s *core.Status) bool { return s.Leader == "" })
 	if s.AsOf.IsZero() || s.Services[0].AsOf.IsZero() || len(s.Risks) == 0 ||
 		s.Risks[0].Severity != core.SeverityCritical {
@@ -97,9 +93,7 @@ func TestStatusSaysWhatCanBeReached(t *testing.T) {
 	}
 
 	for _, n := range c.Nodes[1:] {
-		if err := n.StartAgain(ctx); err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, n.StartAgain(ctx))
 	}
 	awaitStatus(ctx, t, c.Nodes[0], "3 healthy again, and no problem", func(s *core.Status) bool {
 		return healthy(3)(s) && s.AsOf.IsZero() && len(s.Risks) == 0
@@ -136,9 +130,7 @@ func TestRebalanceAndDeparture(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	page, err := c.Nodes[0].API.Instances(ctx, client.List{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	on := map[string]int{}
 	for i := range page.Items {
 		on[page.Items[i].Instance.Node]++
@@ -199,12 +191,8 @@ func TestEveryNodeAnswersWhenMachinesAreCutOff(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), honestLimit)
 	defer cancel()
 	leader, err := tr.Leader(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := tr.Hosts.Isolate(ctx, leader+1); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
+	harness.FailOn(t, tr.Hosts.Isolate(ctx, leader+1))
 	ask := func(at int, works bool, count string) {
 		began := time.Now()
 		out, err := tr.Nodes[at].CLI(ctx, "service", "scale", "hello", count)
@@ -218,8 +206,6 @@ func TestEveryNodeAnswersWhenMachinesAreCutOff(t *testing.T) {
 	group.Go(func() { ask(leader, false, "4") })
 	group.Go(func() { ask((leader+1)%3, true, "2") })
 	group.Wait()
-	if err := tr.Hosts.Isolate(ctx, (leader+1)%3+1); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, tr.Hosts.Isolate(ctx, (leader+1)%3+1))
 	ask((leader+2)%3, false, "5")
 }

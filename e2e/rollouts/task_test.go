@@ -27,9 +27,7 @@ func newJobs(t *testing.T) *jobs {
 	t.Helper()
 	j := &jobs{Cluster: harness.NewCluster(t)}
 	j.marks = filepath.Join(j.Dir, "marks")
-	if err := os.Mkdir(j.marks, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.Mkdir(j.marks, 0o700))
 	if err := os.Chmod(j.marks, 0o777); err != nil { //nolint:gosec // each run has its own user
 		t.Fatal(err)
 	}
@@ -48,9 +46,7 @@ func (j *jobs) apply(version string, variables ...string) []string {
 func (j *jobs) has(kind, version string, want int) {
 	j.Helper()
 	found, err := filepath.Glob(filepath.Join(j.marks, kind+"-"+version+".*"))
-	if err != nil {
-		j.Fatal(err)
-	}
+	harness.FailOn(j.T, err)
 	if len(found) != want {
 		j.Errorf("the migration of version %s has %s %d times, want %d", version, kind, len(found), want)
 	}
@@ -128,9 +124,7 @@ func TestI4TaskOutlivesItsDriver(t *testing.T) {
 	})
 	killed := 0
 	for _, pid := range childrenOf(t, j.Node.Pid(), "instar-compute-process") {
-		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, syscall.Kill(pid, syscall.SIGKILL))
 		killed++
 	}
 	if killed == 0 {
@@ -150,9 +144,7 @@ func TestI4TaskOutlivesItsDriver(t *testing.T) {
 func childrenOf(t *testing.T, parent int, program string) (pids []int) {
 	t.Helper()
 	found, err := filepath.Glob("/proc/[0-9]*/stat")
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	for _, path := range found {
 		data, err := os.ReadFile(path)
 		if err != nil {
@@ -181,9 +173,7 @@ func TestI4TaskOutlivesTheLeader(t *testing.T) {
 	for i, state := range []core.TaskRunState{core.TaskWaiting, core.TaskRunning, core.TaskSucceeded} {
 		version := strconv.Itoa(i + 1)
 		leader, err := tr.Leader(tr.Ctx)
-		if err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, err)
 		through := (leader + 1) % 3
 		tr.Must(t, through, "apply", "-yes", "-detach", "testdata/tasks.hcl", "-var", "marks="+marks,
 			"-var", "version="+version)
@@ -191,9 +181,7 @@ func TestI4TaskOutlivesTheLeader(t *testing.T) {
 			run, err := tr.Nodes[through].API.TaskRun(tr.Ctx, "jobs", "migrate", "r"+version)
 			return err == nil && (run.State == state || run.State.Over())
 		})
-		if err := tr.Nodes[leader].Kill(); err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, tr.Nodes[leader].Kill())
 		tr.Await(t, "another leader ends the rollout", func() bool {
 			view, err := tr.Nodes[through].API.Rollout(tr.Ctx, "jobs/"+version)
 			return err == nil && view.Rollout.Phase.Over()
@@ -204,11 +192,7 @@ func TestI4TaskOutlivesTheLeader(t *testing.T) {
 				t.Errorf("leader killed when a run was %s: the migration has %s %d times, %v", state, kind, len(found), err)
 			}
 		}
-		if err := tr.Nodes[leader].Start(tr.Ctx); err != nil {
-			t.Fatal(err)
-		}
-		if err := tr.AwaitReady(tr.Ctx); err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, tr.Nodes[leader].Start(tr.Ctx))
+		harness.FailOn(t, tr.AwaitReady(tr.Ctx))
 	}
 }

@@ -41,9 +41,7 @@ func (c *dockerEdge) everybody(scale float64) *load.Run {
 		Timeout: time.Minute, Target: c.Listen, RevisionHeader: load.ShopRevisionHeader,
 		Streams: append(load.ShopStreams(scale), load.ShopIdlePosts(scale)),
 	})
-	if err != nil {
-		c.Fatal(err)
-	}
+	harness.FailOn(c.T, err)
 	c.Cleanup(func() { run.Stop() })
 	return run
 }
@@ -65,9 +63,7 @@ func (c *dockerEdge) back() {
 func (c *dockerEdge) reloads() int {
 	c.Helper()
 	procs, err := socket.Master{Path: c.balancer.Socket()}.Processes(c.Context())
-	if err != nil {
-		c.Fatal(err)
-	}
+	harness.FailOn(c.T, err)
 	return procs.Reloads
 }
 

@@ -52,9 +52,7 @@ func TestGreenDiesBeforeTheSwitch(t *testing.T) {
 func (c *dockerEdge) happened() []judge.Switch {
 	c.Helper()
 	all, err := judge.Switches(c.Records(), "shop")
-	if err != nil {
-		c.Fatal(err)
-	}
+	harness.FailOn(c.T, err)
 	var made []judge.Switch
 	for i := 0; i < len(all); i++ {
 		if i+1 < len(all) && all[i].Confirmed.IsZero() && all[i+1].To == all[i].From {
@@ -74,9 +72,7 @@ func (c *dockerEdge) holdSwitch() (release func()) {
 		c.Fatalf("the driver's lock: %v, %v", locks, err)
 	}
 	file, err := os.OpenFile(locks[0], os.O_RDWR, 0)
-	if err != nil {
-		c.Fatal(err)
-	}
+	harness.FailOn(c.T, err)
 	c.Await("the driver's lock is free", func() bool {
 		return syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil
 	})

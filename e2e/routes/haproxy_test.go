@@ -49,9 +49,7 @@ func TestHAProxyCrashes(t *testing.T) {
 		{"retiring", harness.Enters(core.RolloutRetiring)},
 	} {
 		c.Crash(moment.what, moment.at, next()...)
-		if err := c.balancer.Reload(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, c.balancer.Reload(t.Context()))
 		c.Settled("the daemon was killed at " + moment.what)
 		succeeded(c.DockerCluster.Cluster, "the daemon was killed at "+moment.what)
 	}
@@ -88,9 +86,7 @@ func TestHAProxyKilled(t *testing.T) {
 		t.Helper()
 		from := time.Now()
 		b.Kill()
-		if err := b.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, b.Start(t.Context()))
 		down = append(down, load.Window{From: from, To: time.Now()})
 	}
 	for i, phase := range []core.RolloutPhase{
@@ -106,17 +102,13 @@ func TestHAProxyKilled(t *testing.T) {
 	}
 	c.Deploy("driver=haproxy", "version=7")
 	active := fmt.Sprint(c.Service().Service.Active)
-	if err := c.Node.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, c.Node.Kill())
 	kill()
 	// HAProxy has the current configuration in its files, so it needs no instard.
 	if got := answeredBy(t, "http://"+c.Listen+"/"); got != active {
 		t.Errorf("after HAProxy's restart revision %q answers, want %s", got, active)
 	}
-	if err := c.Node.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, c.Node.Start(t.Context()))
 	c.Must("rollback", "shop")
 	c.Deploy("driver=haproxy", "version=8")
 	c.Refuse("driver=haproxy", "version=9", "unhealthy_after=3s", "bake=20s")
@@ -130,9 +122,7 @@ func rollBehind(c *harness.Cluster, b *balancer.Balancer, variables ...string) {
 	c.Helper()
 	reloads := func() int {
 		procs, err := socket.Master{Path: b.Socket()}.Processes(c.Context())
-		if err != nil {
-			c.Fatal(err)
-		}
+		harness.FailOn(c.T, err)
 		return procs.Reloads
 	}
 	before, customers := reloads(), c.Customers(0.3)
@@ -156,9 +146,7 @@ func rollBehind(c *harness.Cluster, b *balancer.Balancer, variables ...string) {
 func satisfiedBut(c *harness.Cluster, result *load.Result, down []load.Window) {
 	c.Helper()
 	switches, err := judge.Switches(c.Records(), "shop")
-	if err != nil {
-		c.Fatal(err)
-	}
+	harness.FailOn(c.T, err)
 	failed := 0
 	for i := range result.Records {
 		r := &result.Records[i]

@@ -41,9 +41,7 @@ service "shop" {
     hold = "3m"
   }
 }`
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(file, []byte(text), 0o600))
 	c.Must("apply", "-yes", file)
 	w := &harness.Writers{URL: "http://" + c.Listen, Stop: make(chan struct{})}
 	for i := range 4 {
@@ -71,9 +69,7 @@ service "shop" {
 	for what, kill := range map[string]func(){
 		"dockerd was killed": c.RestartEngine,
 		"the driver was killed": func() {
-			if err := syscall.Kill(c.DriverPid("compute_docker_local"), syscall.SIGKILL); err != nil {
-				t.Fatal(err)
-			}
+			harness.FailOn(t, syscall.Kill(c.DriverPid("compute_docker_local"), syscall.SIGKILL))
 		},
 	} {
 		done := c.Start(next()...)
@@ -106,9 +102,7 @@ func importLedger(c *harness.DockerCluster) {
 		c.Fatalf("build the ledger: %v\n%s", err, out)
 	}
 	data, err := os.ReadFile(program)
-	if err != nil {
-		c.Fatal(err)
-	}
+	harness.FailOn(c.T, err)
 	if _, err := c.Engine.Import(c.Context(), "instar/ledger:1",
 		[]dockertest.File{{Path: "ledger", Data: data, Mode: 0o755}}, `ENTRYPOINT ["/ledger"]`); err != nil {
 		c.Fatal(err)

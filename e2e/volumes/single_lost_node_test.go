@@ -28,18 +28,14 @@ func TestSingleOnNodeCutOff(t *testing.T) {
 	other := (at + 1) % 3
 
 	clients := harness.StartCustomers(tr.Dial, tr.Addresses[at:at+1])
-	if err := tr.Hosts.Isolate(tr.Ctx, at+1); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, tr.Hosts.Isolate(tr.Ctx, at+1))
 	saysWhy(t, tr, other, home)
 	tr.Must(t, other, "service", "restart", "hello") // this must wait, too
 	saysWhy(t, tr, other, home)
 	if alive := tr.Births.Alive(); len(alive) != 1 || alive[id] == 0 {
 		t.Errorf("%s is cut off with %s, and there run %v", home, id, alive)
 	}
-	if err := tr.Hosts.Heal(tr.Ctx); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, tr.Hosts.Heal(tr.Ctx))
 	tr.Await(t, "the restart continues", func() bool {
 		view, err := tr.Nodes[other].API.Service(tr.Ctx, "hello", 0)
 		return err == nil && view.Rollout != nil && view.Rollout.Rollout.Phase == core.RolloutSucceeded &&
@@ -50,9 +46,7 @@ func TestSingleOnNodeCutOff(t *testing.T) {
 	id, home = single(t, tr, other)
 	at = slices.Index(tr.Names, home)
 	other = (at + 1) % 3
-	if err := tr.Hosts.Vanish(tr.Ctx, at+1); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, tr.Hosts.Vanish(tr.Ctx, at+1))
 	saysWhy(t, tr, other, home)
 	if made := tr.Births.Counts(); len(made) != 2 {
 		t.Errorf("%s was replaced before its node was removed: %v", id, made)
@@ -78,9 +72,7 @@ func TestVolumeOnLostNode(t *testing.T) {
 	_, home := single(t, tr, 0)
 	at := slices.Index(tr.Names, home)
 	other := (at + 1) % 3
-	if err := tr.Hosts.Vanish(tr.Ctx, at+1); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, tr.Hosts.Vanish(tr.Ctx, at+1))
 	saysWhy(t, tr, other, home)
 	tr.Must(t, other, "cluster", "remove", home, "-wait")
 	tr.Await(t, "status says that the volume is lost", func() bool {
@@ -116,9 +108,7 @@ func applySingle(t *testing.T, tr *harness.Trio, more string) {
   }
 }`, harness.Built.Hello, tr.Births.URL, more, routes.String())
 	file := filepath.Join(tr.Dir, "single.hcl")
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(file, []byte(text), 0o600))
 	tr.Must(t, 0, "apply", "-yes", file)
 }
 

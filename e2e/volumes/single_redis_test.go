@@ -47,9 +47,7 @@ service "shop" {
     hold = "3m"
   }
 }`
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(file, []byte(text), 0o600))
 	c.Must("apply", "-yes", file)
 	r := &harness.RedisClient{Address: c.Listen, Stop: make(chan struct{})}
 	r.Group.Go(r.Run)
@@ -73,27 +71,19 @@ service "shop" {
 	if _, err := c.Node.API.Rollback(t.Context(), client.Write{}, "shop", 1); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Node.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	if err := c.Node.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, c.Node.Kill())
+	harness.FailOn(t, c.Node.Start(t.Context()))
 	c.Await("the rollback ends", func() bool { return c.Rollout().Phase.Over() })
 	r.More(c)
 
 	if _, err := c.Node.API.Restart(t.Context(), client.Write{}, "shop"); err != nil {
 		t.Fatal(err)
 	}
-	if err := syscall.Kill(c.DriverPid("compute_process_local"), syscall.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, syscall.Kill(c.DriverPid("compute_process_local"), syscall.SIGKILL))
 	r.More(c)
 	for id, pid := range c.Births.Alive() {
 		t.Logf("killing %s", id)
-		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, syscall.Kill(pid, syscall.SIGKILL))
 	}
 	r.More(c)
 	close(r.Stop)
@@ -130,16 +120,12 @@ func lost(t *testing.T, r *harness.RedisClient) int {
 func missing(t *testing.T, r *harness.RedisClient, last int64) int {
 	t.Helper()
 	conn, err := net.DialTimeout("tcp", r.Address, harness.Patience)
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	defer func() { _ = conn.Close() }() // only read
 	in, lost := bufio.NewReader(conn), 0
 	for key := int64(1); key <= last; key++ {
 		value, err := harness.AskRedis(conn, in, "GET key:%d", key)
-		if err != nil {
-			t.Fatal(err)
-		}
+		harness.FailOn(t, err)
 		if value != fmt.Sprint(key) {
 			lost++
 		}

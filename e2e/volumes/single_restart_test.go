@@ -36,9 +36,7 @@ service "shop" {
     hold = "3m"
   }
 }`
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(file, []byte(text), 0o600))
 	c.Must("apply", "-yes", file)
 
 	stop := make(chan struct{})
@@ -64,9 +62,7 @@ service "shop" {
 			{Kind: load.KeepAlive, Rate: 40, Users: 8, Path: "/"}, {Kind: load.Fresh, Rate: 20, Path: "/"},
 		},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	c.Must("apply", "-yes", file, "-var", "greeting=good morning")
 	c.Must("service", "restart", "shop", "-wait")
 	if code, out := c.Instar("service", "scale", "shop", "2"); code == 0 ||
@@ -76,12 +72,8 @@ service "shop" {
 	if _, err := c.Node.API.Rollback(t.Context(), client.Write{}, "shop", 0); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Node.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	if err := c.Node.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, c.Node.Kill())
+	harness.FailOn(t, c.Node.Start(t.Context()))
 	c.Await("the rollback ends", func() bool { return c.Rollout().Phase.Over() })
 	if r := c.Rollout(); r.Phase != core.RolloutSucceeded || r.To != 1 {
 		t.Errorf("the rollback is %s: %+v", r.Phase, r.Failure)

@@ -46,9 +46,7 @@ service "shop" {
     hold = "3m"
   }
 }`, c.Listen)
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(file, []byte(text), 0o600))
 	c.Must("apply", "-yes", file)
 	w := &harness.Writers{URL: "http://" + c.Listen, Stop: make(chan struct{})}
 	w.Group.Go(func() { w.Write("new", false) })
@@ -75,9 +73,7 @@ service "shop" {
 	text = fmt.Sprintf("service \"other\" {\n  artifact { source = %q }\n"+
 		"  compute \"process\" { command = [\"./hello\", \"127.0.0.1:1\"] }\n"+
 		"  volume \"data\" {\n    path   = \"data\"\n    source = \"engine:sales\"\n  }\n}\n", harness.Built.Hello)
-	if err := os.WriteFile(other, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(other, []byte(text), 0o600))
 	if code, out := c.Instar("apply", "-yes", other); code == 0 ||
 		!strings.Contains(out, "uses a volume of a container engine, which the compute driver process does not support") {
 		t.Errorf("a driver without an engine: exit code %d\n%s", code, out)

@@ -37,9 +37,7 @@ func TestDataIsInClusterSnapshots(t *testing.T) {
 		"shop/data has no snapshot")
 	before := r.Acked.Load()
 	backup := filepath.Join(c.Dir, "backup")
-	if err := os.Mkdir(backup, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.Mkdir(backup, 0o700))
 	c.Must("snapshot", "schedule", "set", "nightly", "-every", "24h", "-to", backup, "-volumes")
 	c.Await("the schedule has run", func() bool {
 		page, err := c.Node.API.Schedules(t.Context(), client.List{})

@@ -58,14 +58,10 @@ service "shop" {
   }
 }`, harness.Built.Hello, filepath.Dir(servers[0]), c.Listen)
 	file = filepath.Join(c.Dir, "postgres.hcl")
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(file, []byte(text), 0o600))
 	c.Must("apply", "-yes", file)
 	_, port, err := net.SplitHostPort(c.Listen)
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	p = &harness.Postgres{Port: port, Bin: filepath.Dir(servers[0])}
 	c.Await("PostgreSQL answers", func() bool {
 		_, err := p.Ask(t.Context(), "create table if not exists sales (id bigint primary key)")

@@ -19,14 +19,10 @@ import (
 func has(t *testing.T, r *harness.RedisClient, key int64) bool {
 	t.Helper()
 	conn, err := net.DialTimeout("tcp", r.Address, harness.Patience)
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	defer func() { _ = conn.Close() }() // nothing was written
 	value, err := harness.AskRedis(conn, bufio.NewReader(conn), "GET key:%d", key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
 	return value == fmt.Sprint(key)
 }
 
@@ -61,9 +57,7 @@ service "shop" {
     hold = "3m"
   }
 }`
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, os.WriteFile(file, []byte(text), 0o600))
 	c.Must("apply", "-yes", file)
 	r := &harness.RedisClient{Address: c.Listen, Stop: make(chan struct{})}
 	r.Group.Go(r.Run)
@@ -94,15 +88,9 @@ service "shop" {
 	}
 
 	restore, err := c.Node.API.RestoreVolumes(t.Context(), client.Write{}, "shop", "r3", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := c.Node.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	if err := c.Node.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	harness.FailOn(t, err)
+	harness.FailOn(t, c.Node.Kill())
+	harness.FailOn(t, c.Node.Start(t.Context()))
 	c.Await("the data is put back", func() bool {
 		now, err := c.Node.API.VolumeRestore(t.Context(), "shop")
 		if err == nil && now.State == core.VolumeFailed {
