@@ -99,6 +99,7 @@ archives:
       - docs/**/*.md
       - docs/images/*.png
       - packaging/help/*
+      - examples/auditor/*
       - examples/kubernetes/setup.yaml
       - src: packaging/instard.hcl
       - src: packaging/instard.service
@@ -199,6 +200,8 @@ nfpms:
         dst: /usr/share/doc/instar/docs/images/
       - src: examples/kubernetes/setup.yaml
         dst: /usr/share/doc/instar/examples/kubernetes/setup.yaml
+      - src: examples/auditor/*
+        dst: /usr/share/doc/instar/examples/auditor/
       - src: docs/openapi.json
         dst: /usr/share/doc/instar/docs/openapi.json
       - src: docs/drivers/*.md

@@ -118,17 +118,7 @@ var fenced = regexp.MustCompile("(?s)\n *```hcl\n(.*?\n) *```")
 
 func TestEveryBlockOfHCLIsValid(t *testing.T) {
 	drivers, found := bundled(t), 0
-	pages := []string{"../README.md"}
-	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
-		if filepath.Ext(path) == ".md" {
-			pages = append(pages, path)
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, page := range pages {
+	for _, page := range append(listPages(t), "../README.md") {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)

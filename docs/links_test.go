@@ -1,6 +1,7 @@
 package docs_test
 
 import (
+	"io/fs"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -35,9 +36,27 @@ func hasHeading(t *testing.T, page, fragment string) bool {
 	})
 }
 
-func TestLinksHaveTargets(t *testing.T) {
+// listPages returns the pages of the manual, in all folders.
+func listPages(t *testing.T) []string {
+	t.Helper()
+
 	var pages []string
-	for _, pattern := range []string{"*.md", "drivers/*.md", "../*.md", "../examples/*.md", "../examples/*/*.md"} {
+	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
+		if filepath.Ext(path) == ".md" {
+			pages = append(pages, path)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	return pages
+}
+
+func TestLinksHaveTargets(t *testing.T) {
+	pages := listPages(t)
+	for _, pattern := range []string{"../*.md", "../examples/*.md", "../examples/*/*.md"} {
 		found, _ := filepath.Glob(pattern) // the patterns are valid
 		pages = append(pages, found...)
 	}
@@ -62,12 +81,11 @@ func TestLinksHaveTargets(t *testing.T) {
 	}
 }
 
-func TestReadmeLinksToEveryPage(t *testing.T) {
-	readme := readProse(t, "../README.md")
-	pages, _ := filepath.Glob("*.md") // the pattern is valid
-	for _, page := range pages {
-		if !strings.Contains(readme, "](docs/"+page) {
-			t.Errorf("README.md has no link to docs/%s", page)
+func TestIndexLinksToEveryPage(t *testing.T) {
+	index := readProse(t, "README.md")
+	for _, page := range listPages(t) {
+		if page != "README.md" && !strings.Contains(index, "]("+page) {
+			t.Errorf("docs/README.md has no link to %s", page)
 		}
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -17,15 +16,11 @@ import (
 	"github.com/instarhq/instar/e2e/need"
 )
 
-// The script in the manual verifies an export with only Python and openssl.
+// The script for auditors verifies an export with only Python and openssl.
 func TestScript(t *testing.T) {
-	manual, err := os.ReadFile("../../docs/audit.md")
+	script, err := os.ReadFile("../../examples/auditor/check-log.py")
 	if err != nil {
 		t.Fatal(err)
-	}
-	script := regexp.MustCompile("(?s)```python\n(.*?)```").FindSubmatch(manual)
-	if script == nil {
-		t.Fatal("docs/audit.md has no script")
 	}
 	secret, public, err := audit.NewKey("dev/n1")
 	if err != nil {
@@ -73,7 +68,7 @@ func TestScript(t *testing.T) {
 	} {
 		folder := t.TempDir()
 		for name, data := range map[string][]byte{
-			"check-log.py": script[1], "log": c.export, "keys": []byte(public + "\r\n"), "kept": []byte(c.kept),
+			"check-log.py": script, "log": c.export, "keys": []byte(public + "\r\n"), "kept": []byte(c.kept),
 		} {
 			if err := os.WriteFile(filepath.Join(folder, name), data, 0o600); err != nil {
 				t.Fatal(err)

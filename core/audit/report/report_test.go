@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -327,20 +326,16 @@ func TestReportAsSaved(t *testing.T) {
 	}
 }
 
-// The script in the manual verifies a report with only openssl and sha256sum.
+// The script for auditors verifies a report with only openssl and sha256sum.
 func TestScript(t *testing.T) {
-	manual, err := os.ReadFile("../../../docs/reports.md")
+	script, err := os.ReadFile("../../../examples/auditor/check-report.sh")
 	if err != nil {
 		t.Fatal(err)
-	}
-	script := regexp.MustCompile("(?s)```bash\n(.*?)```").FindSubmatch(manual)
-	if script == nil {
-		t.Fatal("docs/reports.md has no script")
 	}
 	n := newNode(t)
 	folder := t.TempDir()
 	check := filepath.Join(folder, "check-report.sh")
-	if err := os.WriteFile(check, script[1], 0o700); err != nil {
+	if err := os.WriteFile(check, script, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	run := func(file []byte, key string) (string, error) {
