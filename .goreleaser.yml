@@ -196,6 +196,16 @@ nfpms:
         dst: /usr/share/doc/instar/CHANGELOG.md
       - src: docs/*.md
         dst: /usr/share/doc/instar/docs/
+      - src: docs/start/*.md
+        dst: /usr/share/doc/instar/docs/start/
+      - src: docs/services/*.md
+        dst: /usr/share/doc/instar/docs/services/
+      - src: docs/data/*.md
+        dst: /usr/share/doc/instar/docs/data/
+      - src: docs/operation/*.md
+        dst: /usr/share/doc/instar/docs/operation/
+      - src: docs/reference/*.md
+        dst: /usr/share/doc/instar/docs/reference/
       - src: docs/images/*.png
         dst: /usr/share/doc/instar/docs/images/
       - src: examples/kubernetes/setup.yaml

@@ -53,7 +53,8 @@ type LastingProblem struct {
 	Risk
 }
 
-// ProblemCode names a kind of problems for programs. docs/problems.md explains each one. Later versions add more.
+// ProblemCode names a kind of problems for programs. docs/operation/problems.md explains each one. Later versions add
+// more.
 type ProblemCode string
 
 // The problems of services.

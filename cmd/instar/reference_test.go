@@ -12,6 +12,6 @@ import (
 
 func TestReferenceIsCurrent(t *testing.T) {
 	app := newApp(ui.New(strings.NewReader(""), io.Discard, io.Discard))
-	generated.Section(t, "../../docs/instar.md", clitest.Reference(app))
+	generated.Section(t, "../../docs/reference/instar.md", clitest.Reference(app))
 	clitest.PackagedHelp(t, app, 1)
 }

@@ -21,7 +21,7 @@ func clusterCommand() *cli.Command {
 			UsageText: "instard cluster recover -config /etc/instar/instard.hcl -reason \"disks of n2 and n3 failed\"",
 			Description: "Makes this node the only voter. Stop instard on all remaining nodes first, and run the " +
 				"command on the one with the\n" +
-				"latest state (see docs/cluster.md). Changes that only the lost voters had are lost. Every other " +
+				"latest state (see docs/operation/cluster.md). Changes that only the lost voters had are lost. Every other " +
 				"node must join again\n" +
 				"with an empty data directory.",
 			Flags: []cli.Flag{
@@ -34,7 +34,7 @@ func clusterCommand() *cli.Command {
 			UsageText: "instard cluster renew -config /etc/instar/instard.hcl",
 			Description: "Members renew their certificates automatically, but only while these are valid. After a " +
 				"cluster was off for months, run\n" +
-				"this command on every voter that is still a member, and then start instard there (see docs/cluster.md).",
+				"this command on every voter that is still a member, and then start instard there (see docs/operation/cluster.md).",
 			Flags:  []cli.Flag{configFlag(), dataDirFlag()},
 			Action: renewCertificate,
 		}},

@@ -8,6 +8,6 @@ import (
 )
 
 func TestReferenceIsCurrent(t *testing.T) {
-	generated.Section(t, "../../docs/instard.md", clitest.Reference(newApp()))
+	generated.Section(t, "../../docs/reference/instard.md", clitest.Reference(newApp()))
 	clitest.PackagedHelp(t, newApp(), 8)
 }

@@ -201,7 +201,7 @@ func explainNoLeader(s *core.ClusterStatus) (message, hint string) {
 	return fmt.Sprintf("no leader: %d of %d voters must agree, and %s %s not answer", s.Quorum, s.Voters, names, do),
 		fmt.Sprintf("start instard on %s again, or repair the network; only if they are lost for good: instard "+
 			"cluster recover "+
-			`on a remaining node (docs/cluster.md, "When most voters are gone")`, names)
+			`on a remaining node (docs/operation/cluster.md, "When most voters are gone")`, names)
 }
 
 // removalReason reports whether the node that makes the status was removed, and why. The last state that a removed node

@@ -51,7 +51,7 @@ func (c *caller) ask(ctx context.Context, r route, path string) (status int, bod
 	return resp.StatusCode, string(answer), err
 }
 
-// callers are the columns of the table in docs/security.md.
+// callers are the columns of the table in docs/operation/security.md.
 func (n *secureNode) callers(socket string) map[string]*caller {
 	n.Helper()
 	over := func(dial func(context.Context, string, string) (net.Conn, error), secure bool) *http.Client {
@@ -115,10 +115,10 @@ func routes(t *testing.T, c *caller) []route {
 	return all
 }
 
-// documented reads the table of docs/security.md: the columns that may use each operation.
+// documented reads the table of docs/operation/security.md: the columns that may use each operation.
 func documented(t *testing.T) map[string][]string {
 	t.Helper()
-	data, err := os.ReadFile(filepath.Join("..", "..", "docs", "security.md"))
+	data, err := os.ReadFile(filepath.Join("..", "..", "docs", "operation", "security.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -153,8 +153,8 @@ func documented(t *testing.T) map[string][]string {
 
 var parameter = regexp.MustCompile(`\{[a-z_]+\}`)
 
-// The table of docs/security.md matches the daemon, for every operation and every column. A new operation needs a line
-// there.
+// The table of docs/operation/security.md matches the daemon, for every operation and every column. A new operation
+// needs a line there.
 func TestAccessTable(t *testing.T) {
 	d := newDir(t)
 	n := newSecureNodeIn(d, nil)

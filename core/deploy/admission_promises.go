@@ -10,7 +10,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// promises finds what a declaration promises, and its compute driver cannot keep. docs/drivers.md has the table.
+// promises finds what a declaration promises, and its compute driver cannot keep. docs/reference/drivers.md has the
+// table.
 type promises struct {
 	*sharing
 	service *proposed

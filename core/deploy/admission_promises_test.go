@@ -99,7 +99,7 @@ func TestTableOfComputeDrivers(t *testing.T) {
 			}
 		}
 
-		if row := "| " + strings.Join(cells, " | ") + " |"; !strings.Contains(read("docs/drivers.md"), row) {
+		if row := "| " + strings.Join(cells, " | ") + " |"; !strings.Contains(read("docs/reference/drivers.md"), row) {
 			t.Errorf("the page lacks the row %s", row)
 		}
 	}

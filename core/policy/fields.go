@@ -12,7 +12,7 @@ import (
 )
 
 // This file defines the variables of conditions and their types. The compiler and the evaluator use the definitions,
-// and docs/policies-reference.md is generated from them.
+// and docs/reference/policies-reference.md is generated from them.
 
 func text[T any](name, doc string, get func(T) string) field {
 	return field{name, doc, types.StringType, func(s any) ref.Val { return types.String(get(s.(T))) }}

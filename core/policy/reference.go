@@ -9,15 +9,15 @@ import (
 
 //go:generate go test -run TestReference . -update
 
-// Reference returns the text of docs/policies-reference.md: the variables of conditions, their types, and the built-in
-// rules.
+// Reference returns the text of docs/reference/policies-reference.md: the variables of conditions, their types, and the
+// built-in rules.
 func Reference() string {
 	var b strings.Builder
 	//nolint:lll // the lines are data
 	b.WriteString(`<!-- Made by make generate from core/policy: change it there. -->
 # Policies: reference
 
-[Policies](policies.md) explains how to write, test and apply them. This page lists all variables of conditions, and every built-in rule.
+[Policies](../operation/policies.md) explains how to write, test and apply them. This page lists all variables of conditions, and every built-in rule.
 
 ## Variables
 

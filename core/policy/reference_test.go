@@ -9,10 +9,10 @@ import (
 	"github.com/instarhq/instar/e2e/generated"
 )
 
-// TestReference checks that docs/policies-reference.md is up to date. `make generate` writes it.
+// TestReference checks that docs/reference/policies-reference.md is up to date. `make generate` writes it.
 func TestReference(t *testing.T) {
 	fresh := policy.Reference()
-	generated.File(t, "../../docs/policies-reference.md", fresh)
+	generated.File(t, "../../docs/reference/policies-reference.md", fresh)
 	for _, link := range regexp.MustCompile(`\]\(#(.*?)\)`).FindAllStringSubmatch(fresh, -1) {
 		if !strings.Contains(fresh, "\n### "+link[1]+"\n") {
 			t.Errorf("there is no heading for #%s", link[1])

@@ -90,7 +90,7 @@ var grants = []struct {
 	{"files of a node that not every user there can read, as artifacts, without artifact_sources", route.Roles{}},
 }
 
-// accessTable is the table as docs/security.md has it: operations with the same roles in one row.
+// accessTable is the table as docs/operation/security.md has it: operations with the same roles in one row.
 func accessTable() string {
 	order := []core.AccessRole{
 		core.AccessAdmin, core.AccessOperator, core.AccessDeployer, core.AccessAuditor, core.AccessViewer,
@@ -123,5 +123,5 @@ func accessTable() string {
 }
 
 func TestAccessTableIsDocumented(t *testing.T) {
-	generated.Section(t, "../../docs/security.md", accessTable())
+	generated.Section(t, "../../docs/operation/security.md", accessTable())
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/instarhq/instar/e2e/generated"
 )
 
-// apiDocument has the parts of the OpenAPI document that docs/api.md shows.
+// apiDocument has the parts of the OpenAPI document that docs/reference/api.md shows.
 type apiDocument struct {
 	Paths      map[string]map[string]documentedOperation
 	Components struct{ Schemas map[string]schema }
@@ -90,7 +90,7 @@ func TestReferenceIsCurrent(t *testing.T) {
 		}
 		index = append(index, generated.Row("`"+group+"`", strings.Join(links, ", ")))
 	}
-	generated.Section(t, "../../docs/api.md", generated.Table(index, "path", "operations")+sections.String())
+	generated.Section(t, "../../docs/reference/api.md", generated.Table(index, "path", "operations")+sections.String())
 }
 
 func pathOf(r *route.Route) string { return strings.Fields(r.Path)[1] }

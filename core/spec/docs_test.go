@@ -11,9 +11,10 @@ import (
 	"github.com/instarhq/instar/core/spec"
 )
 
-// TestDocumentation checks that the examples in docs/spec.md are valid, and that its list of functions is complete.
+// TestDocumentation checks that the examples in docs/reference/spec.md are valid, and that its list of functions is
+// complete.
 func TestDocumentation(t *testing.T) {
-	page, err := os.ReadFile("../../docs/spec.md")
+	page, err := os.ReadFile("../../docs/reference/spec.md")
 	if err != nil {
 		t.Fatal(err)
 	}

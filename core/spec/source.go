@@ -103,7 +103,7 @@ func explained(text []byte, filename string, diags hcl.Diagnostics) hcl.Diagnost
 	return hcl.Diagnostics{{
 		Severity: hcl.DiagError, Summary: "Not HCL",
 		Detail: fmt.Sprintf("%s is %s. instar reads HCL, with arguments such as name = \"value\" and blocks in "+
-			"braces. docs/spec.md has examples.", filename, format),
+			"braces. docs/reference/spec.md has examples.", filename, format),
 		Subject: &hcl.Range{Filename: filename, Start: hcl.InitialPos, End: hcl.InitialPos},
 	}}
 }

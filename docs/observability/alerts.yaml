@@ -1,4 +1,4 @@
-# Alert rules for instar. Collect the metrics of every node, with one Prometheus job for each cluster. docs/observability.md explains
+# Alert rules for instar. Collect the metrics of every node, with one Prometheus job for each cluster. docs/operation/observability.md explains
 # the metrics. alerts_test.yaml has tests of the rules.
 groups:
   - name: instar-cluster

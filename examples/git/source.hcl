@@ -1,4 +1,4 @@
-# Makes a cluster follow a Git repository with the content of the directory repository/. See docs/git.md.
+# Makes a cluster follow a Git repository with the content of the directory repository/. See docs/services/git.md.
 #
 #   go build -o /srv/releases/hello ./examples/hello     # on every voter
 #   instar secret set git-token < TOKEN_FILE

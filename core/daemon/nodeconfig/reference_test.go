@@ -70,7 +70,7 @@ func readBody(t *testing.T, block reflect.Type) body {
 			continue
 		}
 		if e.doc == "" {
-			t.Errorf("%s.%s needs a comment in schema.go, for docs/configuration.md", block.Name(), field.Name)
+			t.Errorf("%s.%s needs a comment in schema.go, for docs/reference/configuration.md", block.Name(), field.Name)
 		}
 	}
 	return b
@@ -112,7 +112,7 @@ func describeBody(t *testing.T, b body, heading string) string {
 
 func TestReferenceIsCurrent(t *testing.T) {
 	blocks := describeBody(t, readBody(t, reflect.TypeFor[root]()), "##")
-	generated.Section(t, "../../../docs/configuration.md", "## Top level\n\n"+blocks)
+	generated.Section(t, "../../../docs/reference/configuration.md", "## Top level\n\n"+blocks)
 }
 
 // A configuration that sets an attribute to its documented default is the same as one without the attribute.

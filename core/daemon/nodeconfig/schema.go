@@ -1,7 +1,7 @@
 package nodeconfig
 
 // The types of this file are the blocks of a configuration. The comments of their fields are the text of
-// docs/configuration.md, in Markdown. A test compares each sentence "Default: `VALUE`." with what Load does.
+// docs/reference/configuration.md, in Markdown. A test compares each sentence "Default: `VALUE`." with what Load does.
 
 //go:generate go test -run TestReferenceIsCurrent . -update
 
@@ -13,8 +13,8 @@ import (
 
 // root is the whole configuration.
 type root struct {
-	// The directory with [all data of the node](operating.md#files-on-disk). instard creates it. Required, unless the
-	// flag `-data-dir` is given.
+	// The directory with [all data of the node](../operation/operating.md#files-on-disk). instard creates it. Required,
+	// unless the flag `-data-dir` is given.
 	DataDir string `hcl:"data_dir,optional"`
 	// Directories with [drivers](drivers.md#which-drivers-run). They are searched before `plugins` in the data
 	// directory, and the directory of instard.
@@ -25,22 +25,23 @@ type root struct {
 
 	// The name and the labels of this node.
 	Node *nodeBlock `hcl:"node,block"`
-	// Makes the node a member of [a cluster](cluster.md#setup). Without this block, the node is standalone.
+	// Makes the node a member of [a cluster](../operation/cluster.md#setup). Without this block, the node is standalone.
 	Member *clusterBlock `hcl:"cluster,block"`
 	// Where the node serves [the API](api.md) and the console.
 	API *apiBlock `hcl:"api,block"`
-	// [Single sign-on](sign-in.md) with OpenID Connect. Every voter needs the same block.
+	// [Single sign-on](../operation/sign-in.md) with OpenID Connect. Every voter needs the same block.
 	SSO *ssoBlock `hcl:"sso,block"`
-	// [Metrics of instard](observability.md) for Prometheus.
+	// [Metrics of instard](../operation/observability.md) for Prometheus.
 	Telemetry *telemetryBlock `hcl:"telemetry,block"`
-	// How `instar patch run -nodes` [updates this machine](patching.md#the-machines-of-the-nodes).
+	// How `instar patch run -nodes` [updates this machine](../operation/patching.md#the-machines-of-the-nodes).
 	Maintenance *maintenanceBlock `hcl:"maintenance,block"`
-	// The [directories of this node](data.md#directories-of-the-node) that services may use as the `source` of a volume.
+	// The [directories of this node](../data/volumes.md#directories-of-the-node) that services may use as the `source` of
+	// a volume.
 	Volumes *volumesBlock `hcl:"volumes,block"`
-	// The authority that issues [certificates of routes](certificates.md#another-authority). Every voter needs the same
-	// block.
+	// The authority that issues [certificates of routes](../services/certificates.md#another-authority). Every voter needs
+	// the same block.
 	ACME *acmeBlock `hcl:"acme,block"`
-	// How much [output of instances](logs.md) the node keeps, and where it sends a copy.
+	// How much [output of instances](../services/logs.md) the node keeps, and where it sends a copy.
 	Output *outputBlock `hcl:"output,block"`
 	// The log of instard, which goes to standard error.
 	Log *logBlock `hcl:"log,block"`
@@ -50,7 +51,7 @@ type root struct {
 	Compute []target `hcl:"compute,block"`
 	// A target that carries routes. Its driver defines the attributes.
 	Traffic []target `hcl:"traffic,block"`
-	// A target that answers queries about [measurements](measurements.md). Its driver defines the attributes.
+	// A target that answers queries about [measurements](../services/measurements.md). Its driver defines the attributes.
 	Metrics []target `hcl:"metrics,block"`
 }
 
@@ -68,41 +69,44 @@ type clusterBlock struct {
 	Listen string `hcl:"listen,optional"`
 	// The address at which other members reach this node, if it is not `listen`.
 	Advertise string `hcl:"advertise,optional"`
-	// The address of [the relay](cluster.md#programs-that-listen-on-127001). Without it, the relay uses the address of
-	// `listen` with the next port. Other members reach it at the host of `advertise`.
+	// The address of [the relay](../operation/cluster.md#programs-that-listen-on-127001). Without it, the relay uses the
+	// address of `listen` with the next port. Other members reach it at the host of `advertise`.
 	Relay string `hcl:"relay,optional"`
-	// Addresses of members, for when [all addresses change at once](cluster.md#addresses), for example
+	// Addresses of members, for when [all addresses change at once](../operation/cluster.md#addresses), for example
 	// `["10.1.0.1:4748"]`.
 	Peers []string `hcl:"peers,optional"`
 	// A new node joins with the token in this file as soon as the file exists.
 	JoinTokenFile string `hcl:"join_token_file,optional"`
-	// The time after which the leader [removes an unreachable voter](cluster.md#replacing-a-lost-machine); `"0s"`: never.
-	// Only `instar cluster init` reads it: **it cannot change later**. Default: `"24h"`.
+	// The time after which the leader [removes an unreachable voter](../operation/cluster.md#replacing-a-lost-machine);
+	// `"0s"`: never. Only `instar cluster init` reads it: **it cannot change later**. Default: `"24h"`.
 	DeadAfter string `hcl:"dead_after,optional"`
-	// The time after which the instances of an [unreachable node](operating.md#nodes-that-fail) are replaced. Only
-	// `instar cluster init` reads it: **it cannot change later**. Default: `"30s"`.
+	// The time after which the instances of an [unreachable node](../operation/operating.md#nodes-that-fail) are replaced.
+	// Only `instar cluster init` reads it: **it cannot change later**. Default: `"30s"`.
 	NodeGrace string `hcl:"node_grace,optional"`
 }
 
 type apiBlock struct {
 	// The path of the unix socket. Without it, the socket is `instar.sock` in the data directory.
 	Socket string `hcl:"socket,optional"`
-	// The name or number of the group whose members may use the socket, as [administrators](hosts.md#administrators).
-	// Without it, instard reads the environment variable `INSTAR_SOCKET_GROUP`, or else uses its own group.
+	// The name or number of the group whose members may use the socket, as
+	// [administrators](../operation/hosts.md#administrators). Without it, instard reads the environment variable
+	// `INSTAR_SOCKET_GROUP`, or else uses its own group.
 	SocketGroup string `hcl:"socket_group,optional"`
-	// An address for the API over TCP, usually with the port 4747. Clients [need a token](security.md#authentication).
-	// Members of a cluster serve HTTPS. A standalone node serves HTTP, and accepts only a loopback address.
+	// An address for the API over TCP, usually with the port 4747. Clients [need a
+	// token](../operation/security.md#authentication). Members of a cluster serve HTTPS. A standalone node serves HTTP,
+	// and accepts only a loopback address.
 	Listen string `hcl:"listen,optional"`
-	// A file with [a certificate for browsers](sign-in.md#a-certificate-for-browsers) at `listen`.
+	// A file with [a certificate for browsers](../operation/sign-in.md#a-certificate-for-browsers) at `listen`.
 	Certificate string `hcl:"certificate,optional"`
 	// The file with the key of `certificate`.
 	Key string `hcl:"key,optional"`
-	// The limit for all [uploads](artifacts.md#uploads) together, in bytes. 0 refuses them. Without it, it is 10 GiB.
+	// The limit for all [uploads](../services/artifacts.md#uploads) together, in bytes. 0 refuses them. Without it, it is
+	// 10 GiB.
 	MaxUploadBytes *int64 `hcl:"max_upload_bytes,optional"`
 }
 
 type ssoBlock struct {
-	// The URL of [the provider](sign-in.md#providers).
+	// The URL of [the provider](../operation/sign-in.md#providers).
 	Issuer string `hcl:"issuer"`
 	// The id of the application, as the provider shows it.
 	ClientID string `hcl:"client_id"`
@@ -120,8 +124,8 @@ type ssoBlock struct {
 	GroupsClaim string `hcl:"groups_claim,optional"`
 	// How long a sign-in is valid. Default: `"8h"`.
 	Lifetime string `hcl:"lifetime,optional"`
-	// Gives a [role](security.md#roles) to groups or users. At least one block is required, and the first one that
-	// matches a user decides.
+	// Gives a [role](../operation/security.md#roles) to groups or users. At least one block is required, and the first one
+	// that matches a user decides.
 	Roles []roleBlock `hcl:"role,block"`
 	Range hcl.Range   `hcl:",def_range"`
 }
@@ -134,7 +138,7 @@ type roleBlock struct {
 	Users []string `hcl:"users,optional"`
 	// Limits the role to these services. A name may end with `*`.
 	Services []string `hcl:"services,optional"`
-	// A deployer or a viewer [reads only its services](security.md#limited-reads).
+	// A deployer or a viewer [reads only its services](../operation/security.md#limited-reads).
 	LimitReads bool `hcl:"limit_reads,optional"`
 	// Additional permissions: `policy-exceptions`, `vulnerability-triage` or `sessions`.
 	Allow []core.Permission `hcl:"allow,optional"`
@@ -158,8 +162,8 @@ type maintenanceBlock struct {
 type volumesBlock struct {
 	// Directories that all services may use, with their subdirectories.
 	Allow []string `hcl:"allow,optional"`
-	// The most that [copies of volumes](failover.md#copies) send from this node in a second, and the most that they
-	// receive, such as `"20MiB"`. Default: no limit.
+	// The most that [copies of volumes](../data/failover.md#copies) send from this node in a second, and the most that
+	// they receive, such as `"20MiB"`. Default: no limit.
 	Bandwidth string `hcl:"bandwidth,optional"`
 	// Reserves a directory, or a volume of the container engine such as `engine:pgdata`, for some services.
 	Sources []reservedSource `hcl:"source,block"`
@@ -187,7 +191,8 @@ type acmeBlock struct {
 	KeyFile string `hcl:"key_file,optional"`
 	// The type of challenge: `"http-01"` (the default), or `"tls-alpn-01"` if port 80 is not reachable.
 	Challenge string `hcl:"challenge,optional"`
-	// Answers the challenges for some zones [by DNS](certificates.md#by-dns). The method is `"rfc2136"` or `"command"`.
+	// Answers the challenges for some zones [by DNS](../services/certificates.md#by-dns). The method is `"rfc2136"` or
+	// `"command"`.
 	DNS []dnsBlock `hcl:"dns,block"`
 }
 
@@ -211,8 +216,8 @@ type outputBlock struct {
 	MaxSize string `hcl:"max_size,optional"`
 	// How long a line is kept. Default: `"7d"`.
 	MaxAge string `hcl:"max_age,optional"`
-	// Also sends each line to [the journal or a syslog server](logs.md#journal-and-syslog), for example `"journal"` or
-	// `"tls://logs.example.com"`.
+	// Also sends each line to [the journal or a syslog server](../services/logs.md#journal-and-syslog), for example
+	// `"journal"` or `"tls://logs.example.com"`.
 	Forward string `hcl:"forward,optional"`
 	// A file with the CA of a `tls://` server, if the system does not trust it.
 	Root  string    `hcl:"root,optional"`

@@ -1,5 +1,5 @@
 // Package telemetry exports Prometheus metrics of Raft, the store, services, rollouts, routes, drivers and the API.
-// docs/observability.md lists them.
+// docs/operation/observability.md lists them.
 //
 // There are three kinds of metrics:
 //

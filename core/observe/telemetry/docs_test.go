@@ -141,7 +141,7 @@ func TestPromtoolReadsMetrics(t *testing.T) {
 	}
 }
 
-// The table in docs/observability.md matches the exported metrics.
+// The table in docs/operation/observability.md matches the exported metrics.
 func TestMetricsAreDocumented(t *testing.T) {
 	var table strings.Builder
 	table.WriteString("| metric | type | labels | what |\n|---|---|---|---|\n")
@@ -162,5 +162,5 @@ func TestMetricsAreDocumented(t *testing.T) {
 		fmt.Fprintf(&table, "| `%s` | %s | %s | %s |\n",
 			name, strings.ToLower(family.GetType().String()), strings.Join(labels, ", "), family.GetHelp())
 	}
-	generated.Section(t, docs+".md", table.String())
+	generated.Section(t, "../../../docs/operation/observability.md", table.String())
 }

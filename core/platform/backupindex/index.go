@@ -1,6 +1,6 @@
-// Package backupindex is the layout of instar's backups in a restic repository, which docs/backups.md describes for
-// users. Each part of a backup is a restic snapshot. The index is one more, and is saved last: without it, the parts
-// are no backup. Its tags repeat its summary, so that a list of backups opens none of them.
+// Package backupindex is the layout of instar's backups in a restic repository, which docs/data/backups.md describes
+// for users. Each part of a backup is a restic snapshot. The index is one more, and is saved last: without it, the
+// parts are no backup. Its tags repeat its summary, so that a list of backups opens none of them.
 package backupindex
 
 import (

@@ -63,7 +63,7 @@ func Open(ctx context.Context, address string, patience time.Duration) (*Bucket,
 	}
 	if err != nil {
 		return nil, core.Errorf(core.CodeInvalid, "%s cannot be opened: %w", b.url, err).
-			WithHint("a directory, s3://bucket?region=…, or azblob://container; see docs/recovery.md")
+			WithHint("a directory, s3://bucket?region=…, or azblob://container; see docs/data/recovery.md")
 	}
 	return b, nil
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
-// Dir is a data directory that this process holds. "Files on disk" in docs/operating.md lists what is in it.
+// Dir is a data directory that this process holds. "Files on disk" in docs/operation/operating.md lists what is in it.
 type Dir struct {
 	path string
 	lock *os.File

@@ -1,7 +1,7 @@
 // Package console serves the web console: plain ES modules and CSS, embedded in the binary.
 //
 // The files are public and hold no data. The page reads and changes the cluster through the API on its own origin, with
-// the token of its user. docs/console.md describes the views, and DESIGN.md the folder static.
+// the token of its user. docs/operation/console.md describes the views, and DESIGN.md the folder static.
 package console
 
 import (

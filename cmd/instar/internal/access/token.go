@@ -30,7 +30,7 @@ func (u commands) tokenCommand() *cli.Command {
 				Name: "create", Usage: "create a token or a client certificate for a user or a pipeline", ArgsUsage: "NAME",
 				Description: "Example:\n  instar token create ci -role deployer -service shop -service 'web-*' -expires 2160h\n\n" +
 					"The token is shown once. The audit log names its user as token:NAME or cert:NAME.\n" +
-					"docs/security.md describes the roles. A deployer may change only the services of -service.\n" +
+					"docs/operation/security.md describes the roles. A deployer may change only the services of -service.\n" +
 					"With -limit-reads, a deployer or a viewer also reads only what belongs to them.",
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "role", Usage: "admin, operator, deployer, auditor or viewer"},

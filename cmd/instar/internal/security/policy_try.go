@@ -84,7 +84,7 @@ func (u commands) policyTest(c *cli.Context) error {
 	if len(cases) == 0 {
 		return ui.Usage("no tests in %s", strings.Join(paths, ", ")).
 			WithHint("a test is a block in a file with policies: test \"a foreign image\" { … }; " +
-				"docs/policies.md shows one")
+				"docs/operation/policies.md shows one")
 	}
 	set := policy.Compile(policies)
 	results, failed, untried := make([]tried, len(cases)), 0, names(policies)

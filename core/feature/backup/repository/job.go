@@ -59,7 +59,7 @@ func checkBegin(r state.Reader, job *core.BackupJob) error {
 			WithHint("if the original cluster does not run any more: instar backup resume")
 	case stored.AppendOnly && job.Action == core.BackupPrune:
 		return core.Errorf(core.CodeConflict, "the repository is append-only, so instar deletes nothing").
-			WithHint("use restic on a machine that may delete; docs/backups.md has the commands")
+			WithHint("use restic on a machine that may delete; docs/data/backups.md has the commands")
 	}
 	for _, other := range runningJobs(r) {
 		if other.Action == job.Action && other.Service == job.Service && job.Action != core.BackupPrune {

@@ -99,7 +99,7 @@ func (c *CA) sign(
 	if now.After(c.cert.NotAfter) {
 		return Issued{}, core.Errorf(core.CodeUnavailable, "the cluster's CA expired on %s",
 			c.cert.NotAfter.Format(time.DateOnly)).
-			WithHint("docs/security.md describes how to replace it")
+			WithHint("docs/operation/security.md describes how to replace it")
 	}
 	serial, err := newSerial()
 	if err != nil {

@@ -88,7 +88,7 @@ func (c *Config) nameOf(user claims) (string, error) {
 	if verified := user.find("email_verified"); c.UserClaim == "email" && verified != nil &&
 		strings.Trim(string(verified), `"`) != "true" {
 		return "", core.Errorf(core.CodeDenied, "the identity provider has not verified the address %s", name).
-			WithHint("verify it there (docs/sign-in.md says how for Keycloak and authentik), " +
+			WithHint("verify it there (docs/operation/sign-in.md says how for Keycloak and authentik), " +
 				"or set user_claim in the sso block to a claim that users cannot choose")
 	}
 	return c.normalize(name), nil

@@ -23,7 +23,7 @@ func newAPI(t *testing.T) token.API {
 func TestAPITokenIsReadBack(t *testing.T) {
 	made := newAPI(t)
 	text := made.Text()
-	// The pattern for secret scanners in docs/security.md.
+	// The pattern for secret scanners in docs/operation/security.md.
 	if !regexp.MustCompile(`^instar_[a-z2-7]{72}$`).MatchString(text) {
 		t.Errorf("the text is %q", text)
 	}

@@ -152,7 +152,7 @@ func (p *upPlanner) planNode(m *machine) (n nodePlan, err error) {
 func (p *upPlanner) checkSystem(m *machine) error {
 	switch skew := (m.clock - p.first.clock).Abs(); {
 	case !m.hasSystemd:
-		return errors.New("it does not run systemd; set it up by hand, as docs/cluster.md describes")
+		return errors.New("it does not run systemd; set it up by hand, as docs/operation/cluster.md describes")
 	case core.CheckName("node", m.name) != nil || m.name == "localhost":
 		return fmt.Errorf("%q cannot be the name of a node; change it with: hostnamectl set-hostname NAME", m.name)
 	case skew > maxSkew:

@@ -64,7 +64,7 @@ func Detect(path string) ([]Program, error) {
 		return nil, notFound.WithHint("build the program first (go build -o app .), then repeat the command")
 	}
 	return nil, notFound.WithHint(
-		"name the folder or binary: instar init PATH; docs/spec.md shows how to write a declaration")
+		"name the folder or binary: instar init PATH; docs/reference/spec.md shows how to write a declaration")
 }
 
 func has(dir, name string) bool {
