@@ -16,7 +16,7 @@ cluster = "main"
 #   labels = { rack = "a" }
 # }
 
-# A cluster of several nodes: docs/operation/cluster.md. Without this block the node is standalone.
+# A cluster of several nodes: docs/cluster.md. Without this block the node is standalone.
 # cluster {
 #   listen = "10.0.0.1:4748"         # for other members, which must reach it
 # }
@@ -26,7 +26,7 @@ api {
   # listen = "10.0.0.1:4747"         # HTTPS with the cluster's CA; without a cluster block loopback only, and no TLS
 }
 
-# Users of the console and of `instar login -sso` sign in with your identity provider: docs/operation/sign-in.md.
+# Users of the console and of `instar login -sso` sign in with your identity provider: docs/sign-in.md.
 # sso {
 #   issuer             = "https://id.example.com/realms/staff"
 #   client_id          = "instar"
@@ -37,10 +37,10 @@ api {
 # }
 
 # telemetry {
-#   listen = "127.0.0.1:9290"        # answers Prometheus without credentials (docs/operation/observability.md)
+#   listen = "127.0.0.1:9290"        # answers Prometheus without credentials (docs/observability.md)
 # }
 
-# The command with which `instar patch run -nodes` updates this machine: docs/operation/patching.md has scripts.
+# The command with which `instar patch run -nodes` updates this machine: docs/patching.md has scripts.
 # maintenance {
 #   command = ["/usr/local/sbin/update-machine"]
 #   timeout = "30m"
@@ -51,7 +51,7 @@ api {
 #   allow = ["/srv"]
 # }
 
-# Where certificates of routes come from, if not from Let's Encrypt: docs/services/certificates.md.
+# Where certificates of routes come from, if not from Let's Encrypt: docs/certificates.md.
 # acme {
 #   directory = "https://ca.internal.example/acme/directory"
 # }

@@ -12,9 +12,9 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// The configuration in docs/cluster.md works on separate machines, although all instances listen on 127.0.0.1: during a
-// rollout, a rollback, the failure of the leader, a stop of instard, and an upgrade of the relay, with requests to
-// every node.
+// The configuration in docs/operation/cluster.md works on separate machines, although all instances listen on
+// 127.0.0.1: during a rollout, a rollback, the failure of the leader, a stop of instard, and an upgrade of the relay,
+// with requests to every node.
 func TestMachinesWithTheConfigurationOfTheManual(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()

@@ -48,7 +48,7 @@ class Migration(migrations.Migration):
     operations = [migrations.AddField("note", "tag", models.TextField(null=True))]
 `
 
-// startDjangoDatabase runs the database with two roles that are used in turn, as in docs/data.md.
+// startDjangoDatabase runs the database with two roles that are used in turn, as in docs/data/secrets.md.
 func startDjangoDatabase(c *harness.Cluster) *harness.Postgres {
 	c.Helper()
 	servers, err := filepath.Glob("/usr/lib/postgresql/*/bin")

@@ -14,7 +14,7 @@ import (
 	"github.com/instarhq/instar/e2e/load"
 )
 
-const newcomerPage = "docs/first-service.md"
+const newcomerPage = "docs/start/first-service.md"
 
 var namedBlock = regexp.MustCompile("(?s)\n```[a-z]+ ([a-z.]+)\n(.*?\n)```")
 
@@ -47,8 +47,8 @@ func (p program) write(t *testing.T, dir, greeting string) {
 	}
 }
 
-// TestNewcomer follows docs/first-service.md with each of its programs, in an empty folder. The commands print the
-// output on the page, and all requests get one of the two greetings.
+// TestNewcomer follows docs/start/first-service.md with each of its programs, in an empty folder. The commands print
+// the output on the page, and all requests get one of the two greetings.
 func TestNewcomer(t *testing.T) {
 	t.Parallel()
 	for _, language := range []string{"Python", "Node.js", "Go"} {

@@ -43,7 +43,7 @@ func TestREADMETour(t *testing.T) {
 	})
 	shell := harness.NewShell(t, fmt.Sprintf("INSTAR_VAR_listen=127.0.0.1:%d", port))
 	steps := slices.Concat(harness.Tour(t, "README.md", "A tour", 9),
-		harness.Tour(t, "docs/tour.md", "A bad version, a new configuration, the log", 7))
+		harness.Tour(t, "docs/start/tour.md", "A bad version, a new configuration, the log", 7))
 	for _, s := range steps {
 		s.Command = here.Replace(s.Command)
 		for i := range s.Output {
@@ -66,8 +66,8 @@ func TestREADMETour(t *testing.T) {
 	}
 }
 
-// TestThreeNodesOnOneMachine runs this section of docs/cluster.md: a cluster, and its restore after the loss of all
-// nodes. Only the directories differ.
+// TestThreeNodesOnOneMachine runs this section of docs/operation/cluster.md: a cluster, and its restore after the loss
+// of all nodes. Only the directories differ.
 func TestThreeNodesOnOneMachine(t *testing.T) {
 	dir, err := node.TempDir()
 	harness.FailOn(t, err)
@@ -94,7 +94,7 @@ func TestThreeNodesOnOneMachine(t *testing.T) {
 		harness.FailOn(t, os.WriteFile(filepath.Join(dir, name), []byte(here.Replace(string(data))), 0o600))
 	}
 	shell := harness.NewShell(t, "PATH="+harness.Built.Bin+":"+os.Getenv("PATH"))
-	for _, s := range harness.Tour(t, "docs/cluster.md", "Three nodes on one machine", 10) {
+	for _, s := range harness.Tour(t, "docs/operation/cluster.md", "Three nodes on one machine", 10) {
 		s.Command = here.Replace(s.Command)
 		for i := range s.Output {
 			s.Output[i] = here.Replace(s.Output[i])

@@ -20,7 +20,7 @@ import (
 // ShopAddress is the address of the shop on each machine.
 const ShopAddress = "127.0.0.1:8080"
 
-// Machines is a cluster of three voters on separate machines, with the configuration in docs/cluster.md.
+// Machines is a cluster of three voters on separate machines, with the configuration in docs/operation/cluster.md.
 type Machines struct {
 	*testing.T
 	*node.Cluster
@@ -66,15 +66,15 @@ func NewMachinesWith(t *testing.T, bin string) *Machines {
 	return m
 }
 
-// manualConfiguration returns the first configuration in docs/cluster.md.
+// manualConfiguration returns the first configuration in docs/operation/cluster.md.
 func manualConfiguration(t *testing.T) string {
 	t.Helper()
-	data, err := os.ReadFile(filepath.Join(Built.Repository, "docs/cluster.md"))
+	data, err := os.ReadFile(filepath.Join(Built.Repository, "docs/operation/cluster.md"))
 	FailOn(t, err)
 	_, text, found := strings.Cut(string(data), "```hcl\n")
 	text, _, closed := strings.Cut(text, "```")
 	if !found || !closed || !strings.Contains(text, "cluster {") {
-		t.Fatalf("docs/cluster.md does not begin with a configuration: %s", text)
+		t.Fatalf("docs/operation/cluster.md does not begin with a configuration: %s", text)
 	}
 	return text
 }

@@ -100,7 +100,7 @@ var wingRules = []Rule{
 		Of:     pure,
 		Direct: true,
 		Ban:    []string{"lib:net/...", "lib:os/...", "lib:math/rand/...", "lib:crypto/rand"},
-		Allow:  []string{"lib:net/url"}, // for parsing only
+		Allow:  []string{"lib:net/url", "lib:net/netip"}, // for parsing only
 		Reason: "a decision can be computed again from its stored data; it uses only the time zones of the machine",
 	},
 	{

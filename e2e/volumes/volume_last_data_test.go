@@ -83,7 +83,9 @@ func writeAfterABackup(r *harness.Replicated) (home int, rows string) {
 
 // restoreAndReturnTo insists on the backup, and then takes the data that was set aside.
 func restoreAndReturnTo(r *harness.Replicated, newest string) {
-	r.T.Log(r.Must("backup", "restore", "db", "-yes", "-accept-older"))
+	if out := r.Must("backup", "restore", "db", "-yes", "-accept-older"); strings.Contains(out, "no newer data") {
+		r.T.Error(out)
+	}
 	r.Says("it was a copy", "status")
 	r.T.Log(r.Must("status"))
 	r.Says("has no snapshot since its restore", "snapshot", "save", "-volumes", filepath.Join(r.Dir, "file"))
