@@ -54,9 +54,9 @@ var plainKey = regexp.MustCompile(`^[A-Za-z0-9@/:._*\[\]-]+$`)
 
 // changeLines changes single lines of the map. New lines are added before old ones are removed, and one line decides
 // where a request goes. So each request goes to a revision that the route had before or has now. While a route's lines
-// change, its generation in the map is 0.
+// change, its generation in the map is 0. The line that leads requests to a route comes last, and goes first.
 func (p plane) changeLines(ctx context.Context, before, after []socket.Entry) error {
-	var begin, change, remove, end []string
+	var begin, change, match, unmatch, remove, end []string
 	odd := false
 	command := func(verb, key, value string) string {
 		odd = odd || !plainKey.MatchString(key)
@@ -75,6 +75,8 @@ func (p plane) changeLines(ctx context.Context, before, after []socket.Entry) er
 		}
 		switch {
 		case known && value == e.Value:
+		case isMatch(e):
+			match = append(match, command(verb, e.Key, e.Value))
 		case !layout.IsGeneration(e):
 			change = append(change, command(verb, e.Key, e.Value))
 		default:
@@ -85,14 +87,17 @@ func (p plane) changeLines(ctx context.Context, before, after []socket.Entry) er
 		}
 	}
 	for _, e := range before {
-		if _, left := old[e.Key]; left {
+		switch _, left := old[e.Key]; {
+		case left && isMatch(e):
+			unmatch = append(unmatch, command("del", e.Key, ""), syncThreads)
+		case left:
 			remove = append(remove, command("del", e.Key, ""))
 		}
 	}
-	if odd || len(change)+len(remove) > maxChangedLines {
+	if odd || len(change)+len(match)+len(unmatch)+len(remove) > maxChangedLines {
 		return errMapDiffers
 	}
-	commands := slices.Concat(begin, change, []string{syncThreads}, remove, end, []string{syncThreads})
+	commands := slices.Concat(begin, change, match, []string{syncThreads}, unmatch, remove, end, []string{syncThreads})
 	answers, err := p.ask(ctx, commands...)
 	if err != nil {
 		return err
@@ -104,6 +109,9 @@ func (p plane) changeLines(ctx context.Context, before, after []socket.Entry) er
 	}
 	return nil
 }
+
+// isMatch reports whether a line gives the requests for a host and a path to a route.
+func isMatch(e socket.Entry) bool { return strings.HasPrefix(e.Key, "@") }
 
 // syncThreads is a command for which HAProxy stops all its threads, but no thread while it routes a request. So after
 // the answer, the counters of servers include every request that was routed before.
