@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -64,6 +65,11 @@ func newGuests(t *testing.T, voters, workers int) *guests {
 	})
 	g.Replicated = &harness.Replicated{Members: m, T: t, Ctx: t.Context(), Dir: t.TempDir()}
 	g.disk = filepath.Join(g.Dir, "db.qcow2")
+
+	// A patch reads signatures only where every user may read.
+	if err := os.Chmod(filepath.Dir(t.TempDir()), 0o755); err != nil {
+		t.Fatal(err)
+	}
 	return g
 }
 
@@ -101,7 +107,10 @@ func (g *guests) page() string {
 // addRow checks that the ledger has all rows so far, and adds one.
 func (g *guests) addRow(row string) {
 	g.T.Helper()
-	waittest.Until(g.T, "the ledger has the rows before: "+row, func() bool { return g.page() == g.rows })
+	waittest.Until(g.T, "the ledger has the rows before: "+row, func() bool {
+		// The ledger stores an empty line for each request without a body that is not a GET.
+		return slices.Equal(strings.Fields(g.page()), strings.Fields(g.rows))
+	})
 
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: g.Dial}}
 	response, err := client.Post("http://"+g.Hosts.Address(g.At+1)+":8080", "text/plain", strings.NewReader(row))
