@@ -131,6 +131,9 @@ func (f *fixture) open(t *testing.T, dir string, alone func([]string) []string, 
 		if question == "task history" { // in one hour of each night, the schedule of the fixture starts a run
 			now = runsBefore(t, now, started)
 		}
+		if strings.HasPrefix(question, "policy show") {
+			then = withoutExpiredRefusals(t, then)
+		}
 		if missing := lacks(decoded(t, now), decoded(t, string(then))); missing != "" {
 			t.Errorf("instar %s answered something else then: %s", question, missing)
 		}
@@ -145,6 +148,24 @@ func (f *fixture) open(t *testing.T, dir string, alone func([]string) []string, 
 	if err := c.Node.Stop(t.Context()); err != nil {
 		t.Error(err)
 	}
+}
+
+// withoutExpiredRefusals removes the refusals from a policy in JSON once they are a week old. Then only the log has
+// them.
+func withoutExpiredRefusals(t *testing.T, policy []byte) []byte {
+	t.Helper()
+	var view struct{ Refusals []struct{ At time.Time } }
+	harness.FailOn(t, json.Unmarshal(policy, &view))
+	if len(view.Refusals) == 0 || time.Since(view.Refusals[0].At) < 7*24*time.Hour {
+		return policy
+	}
+
+	var fields map[string]json.RawMessage
+	harness.FailOn(t, json.Unmarshal(policy, &fields))
+	delete(fields, "refusals")
+	rest, err := json.Marshal(fields)
+	harness.FailOn(t, err)
+	return rest
 }
 
 // runsBefore removes the later runs from a list in JSON.
