@@ -76,8 +76,12 @@ func TestTableOfComputeDrivers(t *testing.T) {
 		return string(data)
 	}
 	drivers := []struct{ name, dir string }{
-		{"process", "compute/process"}, {"docker", "compute/docker"}, {"libvirt", "libvirt/compute"},
-		{"kubernetes", "kubernetes/compute"}, {"ec2", "ec2"}, {"terraform", "compute/terraform"},
+		{"process", "compute/process"},
+		{"docker", "compute/docker"},
+		{"libvirt", "libvirt/compute"},
+		{"kubernetes", "kubernetes/compute"},
+		{"ec2", "ec2"},
+		{"terraform", "compute/terraform"},
 	}
 
 	for feature, capability := range map[string]string{

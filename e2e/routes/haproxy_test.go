@@ -37,7 +37,7 @@ func TestHAProxyCrashes(t *testing.T) {
 	down.To = time.Now()
 	<-done
 	c.Settled("dockerd was killed in a rollout")
-	succeeded(c.DockerCluster.Cluster, "dockerd was killed in a rollout")
+	succeeded(c.Cluster, "dockerd was killed in a rollout")
 	for _, moment := range []struct {
 		what string
 		at   func(core.Event) bool
@@ -51,9 +51,9 @@ func TestHAProxyCrashes(t *testing.T) {
 		c.Crash(moment.what, moment.at, next()...)
 		harness.FailOn(t, c.balancer.Reload(t.Context()))
 		c.Settled("the daemon was killed at " + moment.what)
-		succeeded(c.DockerCluster.Cluster, "the daemon was killed at "+moment.what)
+		succeeded(c.Cluster, "the daemon was killed at "+moment.what)
 	}
-	satisfiedBut(c.DockerCluster.Cluster, customers.Stop(), []load.Window{down})
+	satisfiedBut(c.Cluster, customers.Stop(), []load.Window{down})
 	c.Hold(judge.All)
 	c.Hold(judge.Enough)
 }

@@ -45,7 +45,7 @@ func MergeUnserved(q Query, answers map[string][]Part) map[string][]Rate {
 		for position := range q.size() {
 			sum, isKnown := 0.0, false
 			for _, span := range spans[service] {
-				if row, _ := span.row(position, 4); row != nil && row[0] >= 0 { // false for NaN
+				if row, _ := span.row(position, 4); len(row) > 0 && row[0] >= 0 { // false for NaN
 					sum, isKnown = sum+float64(row[0]), true
 				}
 			}

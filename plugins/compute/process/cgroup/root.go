@@ -154,7 +154,8 @@ func (r *Root) Lacks(controller string) string {
 
 // WhyNoGroups returns why instances get no group of cgroup v2, or "".
 func (r *Root) WhyNoGroups() string {
-	if r = r.current(); r.dir == "" {
+	r = r.current()
+	if r.dir == "" {
 		return "processes get no control group: " + r.reason
 	}
 	return ""
