@@ -20,6 +20,7 @@ var needLinux = []string{
 	"logs/callback-error",
 	"env/unchanged", "mount/unchanged", "volume/given", "secrets/given", "command/replaces", "limits/env",
 	"mount/stays-inside", "secrets/not-kept", "destroy/leaves-no-data", "content/read", "health/command",
+	"secrets/instance",
 }
 
 func TestConformance(t *testing.T) {
