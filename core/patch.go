@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -24,6 +25,8 @@ type PatchSpec struct {
 	Windows []PolicyWindow `json:"windows,omitempty"`
 	// MaxAge is how old instances become; 0: as old as they like.
 	MaxAge Duration `json:"max_age,omitempty"`
+	// Derive lets a patch upgrade the vulnerable packages itself if the source has nothing better. Since LevelKeeping.
+	Derive bool `json:"derive,omitempty"`
 }
 
 // AgeText is MaxAge for people: "14 days", "36h".
@@ -115,6 +118,28 @@ type PatchStep struct {
 	Wave     int            `json:"wave,omitempty"`
 	Rollout  string         `json:"rollout,omitempty"`
 	Note     string         `json:"note,omitempty"` // why it waits, was refused or has failed
+	// Derive: if the source has nothing better, To is derived from the origin of From. Since LevelKeeping.
+	Derive bool `json:"derive,omitempty"`
+	// Packages is the difference between the SBOMs of a derived To and of its parent, sorted by type and name.
+	Packages []PackageChange `json:"packages,omitempty"`
+	// Left has vulnerabilities that a derived To still has, the worst first, each with the reason.
+	Left []string `json:"left,omitempty"`
+}
+
+// IsDeriving reports whether the step waits for the command that derives its replacement.
+func (s *PatchStep) IsDeriving() bool { return s.State == StepScanning && s.To.Digest == "" }
+
+// PackageChange is a package in which a derived artifact differs from its parent.
+type PackageChange struct {
+	Name string `json:"name"`
+	Type string `json:"type,omitempty"` // "deb", "apk", "rpm"
+	From string `json:"from,omitempty"` // the version in the parent; empty: it was added
+	To   string `json:"to,omitempty"`   // empty: it was removed
+}
+
+// String returns "libssl3 3.0.11-1 → 3.0.13-1".
+func (c PackageChange) String() string {
+	return c.Name + " " + cmp.Or(c.From, "none") + " → " + cmp.Or(c.To, "none")
 }
 
 // PatchStepState is the progress of a step.
@@ -175,6 +200,7 @@ type PatchRequest struct {
 	AllNodes  bool     `json:"all_nodes,omitempty" doc:"Those of all nodes that need it"`
 	Interrupt bool     `json:"interrupt,omitempty" doc:"Also nodes that a route or the data of a service depends on alone"`
 	AtOnce    int      `json:"at_once,omitempty" minimum:"0" maximum:"1000" doc:"How many services are rolled out at a time, at most; 0: 8"`
+	Derive    bool     `json:"derive,omitempty" doc:"Upgrade the vulnerable packages in an artifact whose source has nothing better"`
 }
 
 // PatchOptions change a patch when it is run. They are those of PatchRequest; zero values change nothing.

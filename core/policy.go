@@ -66,6 +66,8 @@ type PolicyRule struct {
 	Known     bool             `json:"known,omitempty"`   // missing knowledge counts as a violation
 	Verbs     []string         `json:"verbs,omitempty"`   // changes that a freeze holds back, sorted
 	Windows   []PolicyWindow   `json:"windows,omitempty"` // sorted by name
+	// Derived: the signatures of its parent count for an artifact that a patch has derived. Since LevelKeeping.
+	Derived bool `json:"derived,omitempty"`
 }
 
 // PolicyWindow is a period that repeats every week, or occurs once.
