@@ -72,6 +72,9 @@ type Target struct {
 	// NodeAddress is the IP address at which the instances of a compute target reach their node, or none. Empty: they
 	// share its loopback interface.
 	NodeAddress string `json:"node_address,omitempty"`
+	// OpenAddress is the IP address at which a compute target opens the ports of instances to other machines. Empty: it
+	// uses the loopback interface, or does not tell.
+	OpenAddress string `json:"open_address,omitempty"`
 	// Unsupported has the features that the target lacks.
 	Unsupported Unsupported `json:"unsupported,omitzero"`
 	// Unmounted has the ids of running instances that have not mounted their volumes, with spaces between them.
@@ -91,6 +94,8 @@ type Unsupported struct {
 	Freeze string `json:"freeze,omitempty"` // of instances, for volume snapshots, copies and fencing
 	Scan   string `json:"scan,omitempty"`   // of artifacts
 	Locks  string `json:"locks,omitempty"`  // on files of shared volumes
+	// Projects is about a private network for each project.
+	Projects string `json:"projects,omitempty"`
 }
 
 // Unlimited has, for each resource that a target cannot limit, the reason and the solution. Empty: limits are enforced.

@@ -68,6 +68,7 @@ const (
 	ProblemNoRoom              ProblemCode = "no_room"
 	ProblemWaitsForNode        ProblemCode = "waits_for_node"
 	ProblemCalleeDown          ProblemCode = "callee_down"
+	ProblemCalleeElsewhere     ProblemCode = "callee_elsewhere"
 	ProblemRequestsFail        ProblemCode = "requests_fail"
 	ProblemRolloutFailed       ProblemCode = "rollout_failed"
 	ProblemRolloutWaits        ProblemCode = "rollout_waits"

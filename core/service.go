@@ -107,6 +107,8 @@ type Spec struct {
 	SecretMounts []SecretMount `json:"secret_mounts,omitempty"` // sorted by path
 	// Calls are the services that Names, Env, commands and mounts refer to, sorted; since level 6.
 	Calls []Call `json:"calls,omitempty"`
+	// Project names the services that share a private network on each node; empty: none. Since level 11.
+	Project string `json:"project,omitempty"`
 	// Names has the services that instances call by a host name, by that name; since level 10.
 	Names map[string]string `json:"names,omitempty"`
 	// ServiceValues are those in Env, commands and mounts, sorted. It is empty if all are addresses and there are no
@@ -136,6 +138,10 @@ type Artifact struct {
 	Source   string `json:"source,omitempty"`   // a path, URL or image reference; empty where the driver needs none
 	Checksum string `json:"checksum,omitempty"` // "sha256:…" that the source must have, from the operator
 	Digest   Digest `json:"digest,omitempty"`
+	// Parent is set if a patch has derived the artifact. It is then the digest of what Source had, and drivers find
+	// Digest at DerivedSource. Since LevelKeeping.
+	Parent        Digest `json:"parent,omitempty"`
+	DerivedSource string `json:"derived_source,omitempty"`
 }
 
 // Compute names the driver that runs the instances and carries its workload configuration.
@@ -151,6 +157,8 @@ type Port struct {
 	Number int    `json:"number,omitempty"`
 	// CalledAt replaces Number for callers that have the service in their Names; since level 10.
 	CalledAt int `json:"called_at,omitempty"`
+	// Early: while no instance serves, the links to this port lead to those that start. Since level 11.
+	Early bool `json:"early,omitempty"`
 }
 
 // Resources are reserved for one instance, and limit it; 0 means unlimited.

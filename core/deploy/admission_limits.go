@@ -124,9 +124,13 @@ func newerAttributes(s *proposed) []attribute {
 		{core.LevelResilience, "copies in a volume", isNew && hasCopies(rev)},
 		{core.LevelResilience, "from in a volume", isNew && borrowsVolume(rev)},
 		{core.LevelKeeping, "exact in a redirect", isNew && slices.ContainsFunc(rev.Routes, hasExactRedirect)},
+		{core.LevelKeeping, "project", isNew && rev.Project != ""},
+		{core.LevelKeeping, "early in a port", isNew && slices.ContainsFunc(rev.Ports, isEarly)},
 		{core.LevelKeeping, "start_deadline", isNew && rollout.StartDeadline != 0},
 	}
 }
+
+func isEarly(p core.Port) bool { return p.Early }
 
 func hasExactRedirect(r core.RouteSpec) bool {
 	return r.Filters != nil && slices.ContainsFunc(r.Filters.Redirects, func(to core.Redirect) bool { return to.Exact })

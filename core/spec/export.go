@@ -99,6 +99,7 @@ func (x *exporter) service(d *core.Declared) {
 		x.text("instances", core.InstancesSingle, "")
 	}
 	x.duration("grace", s.Grace, defaultGrace)
+	x.text("project", s.Project, "")
 	x.texts("depends_on", s.DependsOn)
 	if s.AllowFrom != nil {
 		x.set("allow_from", hclList(s.AllowFrom, hclString))
@@ -158,6 +159,7 @@ func (x *exporter) ports() {
 		x.block("port", p.Name, func() {
 			x.number("number", p.Number, 0)
 			x.number("called_at", p.CalledAt, 0)
+			x.flag("early", p.Early)
 		})
 	}
 }

@@ -13,8 +13,9 @@ import (
 // What a service declares about other services: which ones it calls, who may call it, and which ones must serve before
 // it starts.
 
-// neighbours reads names, allow_from and depends_on.
+// neighbours reads project, names, allow_from and depends_on.
 func (s *serviceDecoder) neighbours() {
+	s.spec.Project = s.text("project", "")
 	s.hostNames()
 	if list, ok := s.names("allow_from"); ok {
 		s.spec.AllowFrom = list
@@ -38,6 +39,9 @@ func (f *fields) names(attribute string) ([]string, bool) {
 }
 
 func (s *serviceChecker) neighbours() {
+	if s.spec.Project != "" {
+		s.checkName("project", s.spec.Project, "service", s.name, "project")
+	}
 	s.hostNames()
 	for _, name := range s.spec.AllowFrom {
 		s.checkName("service", name, "service", s.name, "allow_from")
@@ -77,6 +81,7 @@ func normaliseNeighbours(s *core.Spec) {
 }
 
 func (f *flattener) neighbours(s *core.Spec) {
+	f.word("project", s.Project)
 	for _, c := range s.Calls {
 		f.add("calls"+step(c.Service), "through its link")
 	}

@@ -10,7 +10,9 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-var portSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "number"}, {Name: "called_at"}}}
+var portSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
+	{Name: "number"}, {Name: "called_at"}, {Name: "early"},
+}}
 
 func (s *serviceDecoder) readPorts() {
 	s.each("port", func(name string, block *hcl.Block) {
@@ -18,6 +20,7 @@ func (s *serviceDecoder) readPorts() {
 		s.places.put(block.LabelRanges[0], s.at("port", name, "name")...)
 		s.spec.Ports = append(s.spec.Ports, core.Port{
 			Name: name, Number: int(f.integer("number", 0)), CalledAt: int(f.integer("called_at", 0)),
+			Early: f.flag("early"),
 		})
 		s.ports = append(s.ports, name)
 	})
@@ -108,6 +111,9 @@ func (f *flattener) ports(s *core.Spec) {
 		f.word("port"+step(p.Name), number)
 		if p.CalledAt != 0 {
 			f.word("port"+step(p.Name)+".called_at", strconv.Itoa(p.CalledAt))
+		}
+		if p.Early {
+			f.word("port"+step(p.Name)+".early", "true")
 		}
 	}
 }

@@ -17,6 +17,7 @@ var serviceSchema = &hcl.BodySchema{
 		{Name: "instances"},
 		{Name: "env"},
 		{Name: "grace"},
+		{Name: "project"},
 		{Name: "names"},
 		{Name: "allow_from"},
 		{Name: "depends_on"},
