@@ -1,0 +1,10 @@
+// Package compose tests projects of Docker Compose: their network, and their files as a source.
+package compose
+
+import (
+	"testing"
+
+	"github.com/instarhq/instar/e2e/harness"
+)
+
+func TestMain(m *testing.M) { harness.Main(m) }
