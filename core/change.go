@@ -12,6 +12,8 @@ type Set struct {
 	Environments []DeclaredEnvironment `json:"environments,omitempty"`
 	// Addresses move to another node when theirs fails.
 	Addresses []DeclaredAddress `json:"addresses,omitempty"`
+	// Drops are services that the client will delete after the rollouts. Those of the set may take their addresses.
+	Drops []string `json:"drops,omitempty"`
 }
 
 // Declared is one declared service.
@@ -33,6 +35,8 @@ type Declared struct {
 	NoPatch bool       `json:"no_patch,omitempty"`
 	// StartWithout names the data without which the service may start: see WithoutVolume. It is not stored.
 	StartWithout []string `json:"start_without,omitempty"`
+	// Adopt has, by the name of a managed volume, the original of its first data. It is no part of the revision.
+	Adopt map[string]string `json:"adopt,omitempty"`
 	// Upload replaces the source of the artifact. It is not stored.
 	Upload *Upload `json:"upload,omitempty"`
 }

@@ -129,6 +129,8 @@ type InstanceStatus struct {
 	Exit *Exit  `json:"exit,omitempty"`
 	// Guarded: its node kills it when it cannot reach a quorum, even without instard. Since level 10.
 	Guarded bool `json:"guarded,omitempty"`
+	// Adoption is set if the instance waits, or has waited, for the first data of a volume. Since level 11.
+	Adoption *AdoptionProgress `json:"adoption,omitempty"`
 	// IP is its address in the network of its project, which only its node reaches. Since level 11.
 	IP string `json:"ip,omitempty"`
 }

@@ -26,6 +26,8 @@ type Service struct {
 	Unplaced *Unplaced `json:"unplaced,omitempty"`
 	// Maintenance: its HTTP routes answer with the maintenance page. Since level 10.
 	Maintenance bool `json:"maintenance,omitempty"`
+	// Dropped: it was in Set.Drops, and no set has declared it since. Since level 11.
+	Dropped bool `json:"dropped,omitempty"`
 }
 
 // Backoff is the replacement delay after consecutive instance failures of one revision: 1s, 2s, 4s … 5m.

@@ -87,6 +87,8 @@ type Trouble struct {
 // ServiceView is a service with the state of its instances and its newest rollout.
 type ServiceView struct {
 	Service Service `json:"service"`
+	// Project is that of the desired revision, or else of the newest one.
+	Project string `json:"project,omitempty"`
 	// running instances of the serving revisions: the active one, and in a rolling update also the replaced one
 	Running  int          `json:"running"`
 	Healthy  int          `json:"healthy"` // of those, how many are healthy

@@ -98,6 +98,8 @@ type Volume struct {
 	Arrives string `json:"arrives,omitempty"`
 	// Past is set if the volume has moved or failed over. Since level 11.
 	Past *VolumePast `json:"past,omitempty"`
+	// Adopts is set if the volume has, or had, an original. Since level 11.
+	Adopts *VolumeAdoption `json:"adopts,omitempty"`
 }
 
 // VolumeHistory has the earlier names of a volume, the oldest first. The data is under one of them until its node has
