@@ -114,6 +114,8 @@ type ServicePlan struct {
 	Certificates []string `json:"certificates,omitempty"`
 	// Origin says where the artifact comes from, if the nodes do not read it from its declared source.
 	Origin string `json:"origin,omitempty"`
+	// Image has the ports and volumes that the artifact declares; nil: the driver does not describe its artifacts.
+	Image *Image `json:"image,omitempty"`
 }
 
 // Refused reports whether a policy refuses the plan.

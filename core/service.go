@@ -100,6 +100,8 @@ type Spec struct {
 	Volumes []VolumeSpec `json:"volumes,omitempty"`
 	// Single: only one instance of the service may run at a time, also during rollouts; since level 5.
 	Single bool `json:"single,omitempty"`
+	// EveryNode: one instance runs on each node that can run it, and the leader keeps the count; since level 11.
+	EveryNode bool `json:"every_node,omitempty"`
 	// Metrics describes where an instance serves its own metrics; since level 3.
 	Metrics *MetricsSpec `json:"metrics,omitempty"`
 	// Tasks are in the order declared. Tasks for the same moment run in this order; since level 5.
@@ -128,6 +130,9 @@ const (
 	InstancesSingle = "single"
 	SingleReason    = "only one instance may run at a time"
 )
+
+// InstancesEveryNode declares a service with one instance on each node.
+const InstancesEveryNode = "every_node"
 
 // MetricsSpec describes where an instance serves its own metrics, in the format of Prometheus.
 type MetricsSpec struct {

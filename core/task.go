@@ -102,6 +102,9 @@ type TaskRun struct {
 	Terminal bool `json:"terminal,omitempty"`
 	// AllVolumes: the session has all volumes of its service, which starts no instance meanwhile. Since level 11.
 	AllVolumes bool `json:"all_volumes,omitempty"`
+	// Exec is set for a command in a serving instance. Its attempt has no instance of its own, and names the node to which
+	// the client is connected. Its input and output are not stored. Since level 11.
+	Exec *Exec `json:"exec,omitempty"`
 	// Warnings name the volumes that it lacks. Only the answer to the request for the run has them.
 	Warnings []string `json:"warnings,omitempty"`
 

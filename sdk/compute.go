@@ -79,6 +79,12 @@ type InstanceSpec struct {
 	// Hosts has IPv4 addresses by host name. The instance resolves each name to that address alone, as by its own
 	// /etc/hosts. The addresses work only through the network stack of the node. Only with CapHosts.
 	Hosts map[string]string
+	// Project puts the instance on the ProjectBridge of that name, unless it is empty. Its Addresses are then on the
+	// loopback interface. Only with CapProjects.
+	Project string
+	// DNS is the IPv4 address of the instance's name server; empty: that of the backend. Like Hosts, it works only through
+	// the network stack of the node. Only with CapProjects.
+	DNS string
 }
 
 // Port is a port that the instance listens on. In Config and Env the driver replaces ${port.NAME} by the port's number
@@ -149,6 +155,8 @@ type Instance struct {
 	// and no others: of cgroup v2, or of the freezer of cgroup v1. The daemon freezes it for a snapshot of volumes.
 	// Only Inspect needs to set it. If it is empty, the daemon replaces the instance for a snapshot.
 	Cgroup string
+	// IP is the IPv4 address of a running instance on its ProjectBridge; empty if it is on none.
+	IP string
 }
 
 // Drift has the changes of a running instance or of a route that instar did not make. A drifted instance serves until

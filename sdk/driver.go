@@ -57,6 +57,11 @@ const (
 	// CapOrigins: the Evidence.Digest of a signature is that of the artifact, or of a file or manifest that the driver has
 	// verified and unpacked to exactly this artifact. A signature of such an origin counts for the artifact.
 	CapOrigins Capability = "origins"
+	// CapProjects: Create supports Project and DNS, and instances report their IP.
+	CapProjects    Capability = "projects"
+	CapImages      Capability = "images"       // compute: the driver is an ImageDescriber
+	CapFindVolumes Capability = "find-volumes" // compute: the driver is a VolumeFinder
+	CapExec        Capability = "exec"         // compute: the driver is an Executor
 	// CapHealthCommand: the compute driver is a HealthCommander.
 	CapHealthCommand Capability = "health-command"
 	// CapEngineVolumes: Create supports a Volume whose Source is "engine:NAME", a named volume of the container engine.

@@ -175,6 +175,7 @@ var (
 			sdk.CapTargetRemoval, sdk.CapLogs, sdk.CapUsage, sdk.CapArtifacts, sdk.CapContents, sdk.CapEvidence,
 			sdk.CapVersions, sdk.CapCheck, sdk.CapCommand, sdk.CapHealthCommand, sdk.CapExpandMounts, sdk.CapTerminal,
 			sdk.CapSecrets, sdk.CapVolumes, sdk.CapEngineVolumes, sdk.CapHosts, sdk.CapFreeze, sdk.CapOrigins,
+			sdk.CapProjects, sdk.CapImages, sdk.CapFindVolumes, sdk.CapExec,
 		},
 		sdk.KindTraffic: {
 			sdk.CapTargetRemoval, sdk.CapHold, sdk.CapHTTP, sdk.CapTCP, sdk.CapTLS, sdk.CapTLSChallenge,

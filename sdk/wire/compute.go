@@ -228,6 +228,7 @@ func specToWire(s sdk.InstanceSpec) *driverv1.CreateRequest {
 			return &driverv1.Mount{Path: m.Path, Data: m.Data, Mode: m.Mode, Secret: m.Secret, Expand: m.Expand}
 		}),
 		Grace: durationToWire(s.Grace), Command: s.Command, Terminal: s.Terminal, Secrets: s.Secrets, Hosts: s.Hosts,
+		Project: s.Project, Dns: s.DNS,
 		Volumes: each(s.Volumes, func(v sdk.Volume) *driverv1.Volume {
 			return &driverv1.Volume{Path: v.Path, Source: v.Source, ReadOnly: v.ReadOnly, Own: v.Own, Managed: v.Managed}
 		}),
@@ -249,7 +250,7 @@ func specFromWire(s *driverv1.CreateRequest) sdk.InstanceSpec {
 			}
 		}),
 		Grace: s.GetGrace().AsDuration(), Command: s.GetCommand(), Terminal: s.GetTerminal(), Secrets: s.GetSecrets(),
-		Hosts: s.GetHosts(),
+		Hosts: s.GetHosts(), Project: s.GetProject(), DNS: s.GetDns(),
 		Volumes: each(s.GetVolumes(), func(v *driverv1.Volume) sdk.Volume {
 			return sdk.Volume{
 				Path: v.GetPath(), Source: v.GetSource(), ReadOnly: v.GetReadOnly(), Own: v.GetOwn(), Managed: v.GetManaged(),
@@ -262,7 +263,7 @@ func instanceToWire(i sdk.Instance) *driverv1.Instance {
 	w := &driverv1.Instance{
 		Id: i.ID, Cluster: i.Cluster, Generation: i.Generation, Service: i.Service,
 		Revision: int64(i.Revision), RevisionDigest: i.RevisionDigest, State: instanceStates.toWire(i.State),
-		Addresses: i.Addresses, Fingerprint: i.Fingerprint, Created: timeToWire(i.Created), Cgroup: i.Cgroup,
+		Addresses: i.Addresses, Fingerprint: i.Fingerprint, Created: timeToWire(i.Created), Cgroup: i.Cgroup, Ip: i.IP,
 	}
 	if i.Exit != nil {
 		w.Exit = &driverv1.Exit{
@@ -284,7 +285,7 @@ func instanceFromWire(w *driverv1.Instance) sdk.Instance {
 		ID: w.GetId(), Cluster: w.GetCluster(), Generation: w.GetGeneration(), Service: w.GetService(),
 		Revision: int(w.GetRevision()), RevisionDigest: w.GetRevisionDigest(), State: instanceStates.fromWire(w.GetState()),
 		Addresses: w.GetAddresses(), Fingerprint: w.GetFingerprint(), Created: timeFromWire(w.GetCreated()),
-		Cgroup: w.GetCgroup(),
+		Cgroup: w.GetCgroup(), IP: w.GetIp(),
 	}
 	if e := w.GetExit(); e != nil {
 		i.Exit = &sdk.Exit{

@@ -22,6 +22,9 @@ var (
 	_ sdk.WorkloadChecker = (*computeClient)(nil)
 	_ sdk.VersionLister   = (*computeClient)(nil)
 	_ sdk.HealthCommander = (*computeClient)(nil)
+	_ sdk.ImageDescriber  = (*computeClient)(nil)
+	_ sdk.VolumeFinder    = (*computeClient)(nil)
+	_ sdk.Executor        = (*computeClient)(nil)
 	_ sdk.Attacher        = (*computeClient)(nil)
 )
 
@@ -275,6 +278,60 @@ func (s *computeServer) RunHealthCommand(
 	return &driverv1.RunHealthCommandResponse{
 		Failure: strings.ToValidUTF8(result.Failure, "?"), Output: []byte(result.Output),
 	}, nil
+}
+
+// DescribeImage implements sdk.ImageDescriber.
+func (c *computeClient) DescribeImage(ctx context.Context, artifact sdk.Artifact) (sdk.Image, error) {
+	resp, err := c.compute.DescribeImage(ctx, &driverv1.DescribeImageRequest{Artifact: artifactToWire(artifact)})
+	port := func(number int32) int { return int(number) }
+	return sdk.Image{
+		TCPPorts: each(resp.GetTcpPorts(), port), UDPPorts: each(resp.GetUdpPorts(), port), Volumes: resp.GetVolumes(),
+	}, fromStatus(ctx, err)
+}
+
+// DescribeImage answers driverv1.ComputeService.
+func (s *computeServer) DescribeImage(
+	ctx context.Context, req *driverv1.DescribeImageRequest,
+) (*driverv1.DescribeImageResponse, error) {
+	describer, ok := s.impl.(sdk.ImageDescriber)
+	if !ok {
+		return nil, toStatus(ctx, sdk.Unsupported("this driver does not describe images"))
+	}
+
+	image, err := describer.DescribeImage(ctx, artifactFromWire(req.GetArtifact()))
+	port := func(number int) int32 { return int32(number) }
+	return &driverv1.DescribeImageResponse{
+		TcpPorts: each(image.TCPPorts, port), UdpPorts: each(image.UDPPorts, port), Volumes: each(image.Volumes, text),
+	}, toStatus(ctx, err)
+}
+
+// FindVolume implements sdk.VolumeFinder.
+func (c *computeClient) FindVolume(ctx context.Context, query sdk.VolumeQuery) (sdk.FoundVolume, error) {
+	resp, err := c.compute.FindVolume(ctx, &driverv1.FindVolumeRequest{
+		Source: query.Source, Project: query.Project, Service: query.Service, Path: query.Path,
+	})
+	writers := each(resp.GetWriters(), func(w *driverv1.VolumeWriter) sdk.VolumeWriter {
+		return sdk.VolumeWriter{Name: w.GetName(), Project: w.GetProject(), Service: w.GetService(), Running: w.GetRunning()}
+	})
+	return sdk.FoundVolume{Source: resp.GetSource(), Dir: resp.GetDir(), Writers: writers}, fromStatus(ctx, err)
+}
+
+// FindVolume answers driverv1.ComputeService.
+func (s *computeServer) FindVolume(
+	ctx context.Context, req *driverv1.FindVolumeRequest,
+) (*driverv1.FindVolumeResponse, error) {
+	finder, ok := s.impl.(sdk.VolumeFinder)
+	if !ok {
+		return nil, toStatus(ctx, sdk.Unsupported("this driver does not find volumes"))
+	}
+
+	found, err := finder.FindVolume(ctx, sdk.VolumeQuery{
+		Source: req.GetSource(), Project: req.GetProject(), Service: req.GetService(), Path: req.GetPath(),
+	})
+	writers := each(found.Writers, func(w sdk.VolumeWriter) *driverv1.VolumeWriter {
+		return &driverv1.VolumeWriter{Name: w.Name, Project: w.Project, Service: w.Service, Running: w.Running}
+	})
+	return &driverv1.FindVolumeResponse{Source: found.Source, Dir: found.Dir, Writers: writers}, toStatus(ctx, err)
 }
 
 // Attach implements sdk.Attacher.

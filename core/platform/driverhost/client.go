@@ -23,6 +23,9 @@ var (
 	_ sdk.HealthCommander = (*computeClient)(nil)
 	_ sdk.Attacher        = (*computeClient)(nil)
 	_ sdk.VersionLister   = (*computeClient)(nil)
+	_ sdk.ImageDescriber  = (*computeClient)(nil)
+	_ sdk.VolumeFinder    = (*computeClient)(nil)
+	_ sdk.Executor        = (*computeClient)(nil)
 	_ sdk.Traffic         = (*trafficClient)(nil)
 	_ sdk.LatencyCounter  = (*trafficClient)(nil)
 	_ sdk.Metrics         = (*metricsClient)(nil)
@@ -150,6 +153,29 @@ func (c *computeClient) RunHealthCommand(
 		func(ctx context.Context, d sdk.HealthCommander) (sdk.HealthResult, error) {
 			return d.RunHealthCommand(ctx, spec, timeout)
 		})
+}
+
+func (c *computeClient) DescribeImage(ctx context.Context, artifact sdk.Artifact) (sdk.Image, error) {
+	return call(ctx, c.t, "DescribeImage", workCall, func(ctx context.Context, d sdk.ImageDescriber) (sdk.Image, error) {
+		return d.DescribeImage(ctx, artifact)
+	})
+}
+
+func (c *computeClient) FindVolume(ctx context.Context, query sdk.VolumeQuery) (sdk.FoundVolume, error) {
+	return call(ctx, c.t, "FindVolume", quickCall,
+		func(ctx context.Context, d sdk.VolumeFinder) (sdk.FoundVolume, error) {
+			return d.FindVolume(ctx, query)
+		})
+}
+
+func (c *computeClient) Exec(
+	ctx context.Context, req sdk.ExecRequest, in <-chan sdk.TerminalInput, stdout, stderr io.Writer,
+) (code int, err error) {
+	err = stream(ctx, c.t, "Exec", func(ctx context.Context, d sdk.Executor) (err error) {
+		code, err = d.Exec(ctx, req, in, stdout, stderr)
+		return err
+	})
+	return code, err
 }
 
 type trafficClient struct{ driverClient }

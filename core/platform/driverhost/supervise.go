@@ -230,11 +230,11 @@ func (t *target) refreshAny(s *session) {
 		st.Unlimited = core.Unlimited{
 			CPU: health.Attributes[sdk.UnlimitedCPU], Memory: health.Attributes[sdk.UnlimitedMemory],
 		}
-		st.NodeAddress = health.Attributes[sdk.NodeAddress]
+		st.NodeAddress, st.OpenAddress = health.Attributes[sdk.NodeAddress], health.Attributes[sdk.OpenAddress]
 		st.Unsupported = core.Unsupported{
 			Split: health.Attributes[sdk.UnsupportedSplit], Counts: health.Attributes[sdk.UnsupportedCounts],
 			Freeze: health.Attributes[sdk.UnsupportedFreeze], Scan: health.Attributes[sdk.UnsupportedScan],
-			Locks: health.Attributes[sdk.UnsupportedLocks],
+			Locks: health.Attributes[sdk.UnsupportedLocks], Projects: health.Attributes[sdk.UnsupportedProjects],
 		}
 		st.Unmounted = health.Attributes[sdk.Unmounted]
 	})

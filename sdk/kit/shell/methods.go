@@ -148,3 +148,28 @@ func (c *Compute[T]) RunHealthCommand(
 func (c *Compute[T]) Attach(ctx context.Context, id string, in <-chan sdk.TerminalInput, out func([]byte) error) error {
 	return call(ctx, c, func(ctx context.Context, t sdk.Attacher) error { return t.Attach(ctx, id, in, out) })
 }
+
+// DescribeImage implements sdk.ImageDescriber.
+func (c *Compute[T]) DescribeImage(ctx context.Context, artifact sdk.Artifact) (sdk.Image, error) {
+	return get(ctx, c, func(ctx context.Context, d sdk.ImageDescriber) (sdk.Image, error) {
+		return d.DescribeImage(ctx, artifact)
+	})
+}
+
+// FindVolume implements sdk.VolumeFinder.
+func (c *Compute[T]) FindVolume(ctx context.Context, query sdk.VolumeQuery) (sdk.FoundVolume, error) {
+	return get(ctx, c, func(ctx context.Context, d sdk.VolumeFinder) (sdk.FoundVolume, error) {
+		return d.FindVolume(ctx, query)
+	})
+}
+
+// Exec implements sdk.Executor.
+func (c *Compute[T]) Exec(
+	ctx context.Context, req sdk.ExecRequest, in <-chan sdk.TerminalInput, stdout, stderr io.Writer,
+) (code int, err error) {
+	err = call(ctx, c, func(ctx context.Context, d sdk.Executor) (err error) {
+		code, err = d.Exec(ctx, req, in, stdout, stderr)
+		return err
+	})
+	return code, err
+}

@@ -548,7 +548,9 @@ type Instance struct {
 	// The directory of a control group on the driver's machine that has all processes of a running instance, and no
 	// others: of cgroup v2, or of the freezer of cgroup v1. The daemon freezes it for a snapshot of volumes. Only Inspect
 	// needs to set it. If it is empty, the daemon replaces the instance for a snapshot.
-	Cgroup        string `protobuf:"bytes,13,opt,name=cgroup,proto3" json:"cgroup,omitempty"`
+	Cgroup string `protobuf:"bytes,13,opt,name=cgroup,proto3" json:"cgroup,omitempty"`
+	// The IPv4 address of a running instance on the bridge of its project; empty if it is on none.
+	Ip            string `protobuf:"bytes,14,opt,name=ip,proto3" json:"ip,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -670,6 +672,13 @@ func (x *Instance) GetDrift() *Drift {
 func (x *Instance) GetCgroup() string {
 	if x != nil {
 		return x.Cgroup
+	}
+	return ""
+}
+
+func (x *Instance) GetIp() string {
+	if x != nil {
+		return x.Ip
 	}
 	return ""
 }
@@ -1073,7 +1082,13 @@ type CreateRequest struct {
 	Volumes []*Volume `protobuf:"bytes,17,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	// IPv4 addresses by host name. The instance resolves each name to that address alone, as by its own /etc/hosts. The
 	// addresses work only through the network stack of the node. Only with capability "hosts".
-	Hosts         map[string]string `protobuf:"bytes,18,rep,name=hosts,proto3" json:"hosts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Hosts map[string]string `protobuf:"bytes,18,rep,name=hosts,proto3" json:"hosts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Puts the instance on a bridge of this project, unless it is empty. The interface is named "ipr-" and the first 11
+	// hexadecimal digits of the SHA-256 sum of CLUSTER/PROJECT. The instance's addresses are then on the loopback
+	// interface. Only with capability "projects".
+	Project string `protobuf:"bytes,19,opt,name=project,proto3" json:"project,omitempty"`
+	// The IPv4 address of the instance's name server; empty: that of the backend. Only with capability "projects".
+	Dns           string `protobuf:"bytes,20,opt,name=dns,proto3" json:"dns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1232,6 +1247,20 @@ func (x *CreateRequest) GetHosts() map[string]string {
 		return x.Hosts
 	}
 	return nil
+}
+
+func (x *CreateRequest) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *CreateRequest) GetDns() string {
+	if x != nil {
+		return x.Dns
+	}
+	return ""
 }
 
 // AttachRequest is input of a terminal, or a change of its size.
@@ -2593,7 +2622,7 @@ func (x *ListVersionsResponse) GetVersions() []string {
 // CheckWorkloadRequest has the declaration.
 type CheckWorkloadRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only with service, artifact, config, ports, resources, and hosts with examples of addresses.
+	// Only with service, project, artifact, config, ports, resources, and hosts with examples of addresses.
 	Spec          *CreateRequest `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2784,6 +2813,508 @@ func (x *RunHealthCommandResponse) GetOutput() []byte {
 	return nil
 }
 
+// DescribeImageRequest has the image.
+type DescribeImageRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A pinned artifact.
+	Artifact      *Artifact `protobuf:"bytes,1,opt,name=artifact,proto3" json:"artifact,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DescribeImageRequest) Reset() {
+	*x = DescribeImageRequest{}
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DescribeImageRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DescribeImageRequest) ProtoMessage() {}
+
+func (x *DescribeImageRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DescribeImageRequest.ProtoReflect.Descriptor instead.
+func (*DescribeImageRequest) Descriptor() ([]byte, []int) {
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *DescribeImageRequest) GetArtifact() *Artifact {
+	if x != nil {
+		return x.Artifact
+	}
+	return nil
+}
+
+// DescribeImageResponse has what the image declares. All lists are sorted.
+type DescribeImageResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The TCP ports of EXPOSE.
+	TcpPorts []int32 `protobuf:"varint,1,rep,packed,name=tcp_ports,json=tcpPorts,proto3" json:"tcp_ports,omitempty"`
+	// The UDP ports of EXPOSE.
+	UdpPorts []int32 `protobuf:"varint,2,rep,packed,name=udp_ports,json=udpPorts,proto3" json:"udp_ports,omitempty"`
+	// The paths of VOLUME, clean and absolute.
+	Volumes       []string `protobuf:"bytes,3,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DescribeImageResponse) Reset() {
+	*x = DescribeImageResponse{}
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DescribeImageResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DescribeImageResponse) ProtoMessage() {}
+
+func (x *DescribeImageResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DescribeImageResponse.ProtoReflect.Descriptor instead.
+func (*DescribeImageResponse) Descriptor() ([]byte, []int) {
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *DescribeImageResponse) GetTcpPorts() []int32 {
+	if x != nil {
+		return x.TcpPorts
+	}
+	return nil
+}
+
+func (x *DescribeImageResponse) GetUdpPorts() []int32 {
+	if x != nil {
+		return x.UdpPorts
+	}
+	return nil
+}
+
+func (x *DescribeImageResponse) GetVolumes() []string {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+// FindVolumeRequest names existing data.
+type FindVolumeRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// An absolute directory, or "engine:NAME". Empty: the data is what a container of Compose has at path.
+	Source string `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
+	// Without source: the Compose project of the container.
+	Project string `protobuf:"bytes,2,opt,name=project,proto3" json:"project,omitempty"`
+	// Without source: the Compose service of the container.
+	Service string `protobuf:"bytes,3,opt,name=service,proto3" json:"service,omitempty"`
+	// Without source: the path in the container.
+	Path          string `protobuf:"bytes,4,opt,name=path,proto3" json:"path,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindVolumeRequest) Reset() {
+	*x = FindVolumeRequest{}
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindVolumeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindVolumeRequest) ProtoMessage() {}
+
+func (x *FindVolumeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindVolumeRequest.ProtoReflect.Descriptor instead.
+func (*FindVolumeRequest) Descriptor() ([]byte, []int) {
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *FindVolumeRequest) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *FindVolumeRequest) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *FindVolumeRequest) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *FindVolumeRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+// FindVolumeResponse describes existing data.
+type FindVolumeResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// That of the request, or the one that was found for it.
+	Source string `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
+	// The directory on the driver's machine, without symbolic links; empty if none has the data at all times.
+	Dir string `protobuf:"bytes,2,opt,name=dir,proto3" json:"dir,omitempty"`
+	// Sorted by name.
+	Writers       []*VolumeWriter `protobuf:"bytes,3,rep,name=writers,proto3" json:"writers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindVolumeResponse) Reset() {
+	*x = FindVolumeResponse{}
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindVolumeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindVolumeResponse) ProtoMessage() {}
+
+func (x *FindVolumeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindVolumeResponse.ProtoReflect.Descriptor instead.
+func (*FindVolumeResponse) Descriptor() ([]byte, []int) {
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *FindVolumeResponse) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *FindVolumeResponse) GetDir() string {
+	if x != nil {
+		return x.Dir
+	}
+	return ""
+}
+
+func (x *FindVolumeResponse) GetWriters() []*VolumeWriter {
+	if x != nil {
+		return x.Writers
+	}
+	return nil
+}
+
+// VolumeWriter is a container that is no instance of the target, and can write to the data or a part of it.
+type VolumeWriter struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The container's name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Its Compose project; may be empty.
+	Project string `protobuf:"bytes,2,opt,name=project,proto3" json:"project,omitempty"`
+	// Its Compose service; may be empty.
+	Service string `protobuf:"bytes,3,opt,name=service,proto3" json:"service,omitempty"`
+	// If it does not run, the engine will start it again by itself.
+	Running       bool `protobuf:"varint,4,opt,name=running,proto3" json:"running,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeWriter) Reset() {
+	*x = VolumeWriter{}
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeWriter) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeWriter) ProtoMessage() {}
+
+func (x *VolumeWriter) ProtoReflect() protoreflect.Message {
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeWriter.ProtoReflect.Descriptor instead.
+func (*VolumeWriter) Descriptor() ([]byte, []int) {
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *VolumeWriter) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *VolumeWriter) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *VolumeWriter) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *VolumeWriter) GetRunning() bool {
+	if x != nil {
+		return x.Running
+	}
+	return false
+}
+
+// ExecRequest has the fields from id to terminal in the first message, and the others in later ones.
+type ExecRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The instance's id.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Program and arguments, without placeholders.
+	Command []string `protobuf:"bytes,2,rep,name=command,proto3" json:"command,omitempty"`
+	// Empty: the user of the instance's program.
+	User string `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	// The command gets a terminal.
+	Terminal bool `protobuf:"varint,4,opt,name=terminal,proto3" json:"terminal,omitempty"`
+	// Input of the command.
+	Data []byte `protobuf:"bytes,5,opt,name=data,proto3" json:"data,omitempty"`
+	// The terminal's new height; 0: unchanged.
+	Rows uint32 `protobuf:"varint,6,opt,name=rows,proto3" json:"rows,omitempty"`
+	// The terminal's new width; 0: unchanged.
+	Columns uint32 `protobuf:"varint,7,opt,name=columns,proto3" json:"columns,omitempty"`
+	// The input is complete. The message has no other field, and is the last one.
+	End           bool `protobuf:"varint,8,opt,name=end,proto3" json:"end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExecRequest) Reset() {
+	*x = ExecRequest{}
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExecRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExecRequest) ProtoMessage() {}
+
+func (x *ExecRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
+func (*ExecRequest) Descriptor() ([]byte, []int) {
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{48}
+}
+
+func (x *ExecRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *ExecRequest) GetCommand() []string {
+	if x != nil {
+		return x.Command
+	}
+	return nil
+}
+
+func (x *ExecRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *ExecRequest) GetTerminal() bool {
+	if x != nil {
+		return x.Terminal
+	}
+	return false
+}
+
+func (x *ExecRequest) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *ExecRequest) GetRows() uint32 {
+	if x != nil {
+		return x.Rows
+	}
+	return 0
+}
+
+func (x *ExecRequest) GetColumns() uint32 {
+	if x != nil {
+		return x.Columns
+	}
+	return 0
+}
+
+func (x *ExecRequest) GetEnd() bool {
+	if x != nil {
+		return x.End
+	}
+	return false
+}
+
+// ExecResponse is output of the command, or its result.
+type ExecResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Output.
+	Data []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	// The data is from the standard error.
+	Stderr bool `protobuf:"varint,2,opt,name=stderr,proto3" json:"stderr,omitempty"`
+	// The command has ended. The message has no data, and is the last one.
+	Exited bool `protobuf:"varint,3,opt,name=exited,proto3" json:"exited,omitempty"`
+	// With exited: the exit status.
+	Code          int32 `protobuf:"varint,4,opt,name=code,proto3" json:"code,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExecResponse) Reset() {
+	*x = ExecResponse{}
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExecResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExecResponse) ProtoMessage() {}
+
+func (x *ExecResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
+func (*ExecResponse) Descriptor() ([]byte, []int) {
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *ExecResponse) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *ExecResponse) GetStderr() bool {
+	if x != nil {
+		return x.Stderr
+	}
+	return false
+}
+
+func (x *ExecResponse) GetExited() bool {
+	if x != nil {
+		return x.Exited
+	}
+	return false
+}
+
+func (x *ExecResponse) GetCode() int32 {
+	if x != nil {
+		return x.Code
+	}
+	return 0
+}
+
 var File_instar_driver_v1_compute_proto protoreflect.FileDescriptor
 
 const file_instar_driver_v1_compute_proto_rawDesc = "" +
@@ -2813,7 +3344,7 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\x06signal\x18\x02 \x01(\tR\x06signal\x12\x10\n" +
 	"\x03oom\x18\x03 \x01(\bR\x03oom\x12\x18\n" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x12*\n" +
-	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\xbc\x04\n" +
+	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\xcc\x04\n" +
 	"\bInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1e\n" +
@@ -2830,7 +3361,8 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\acreated\x12*\n" +
 	"\x04exit\x18\v \x01(\v2\x16.instar.driver.v1.ExitR\x04exit\x12-\n" +
 	"\x05drift\x18\f \x01(\v2\x17.instar.driver.v1.DriftR\x05drift\x12\x16\n" +
-	"\x06cgroup\x18\r \x01(\tR\x06cgroup\x1a<\n" +
+	"\x06cgroup\x18\r \x01(\tR\x06cgroup\x12\x0e\n" +
+	"\x02ip\x18\x0e \x01(\tR\x02ip\x1a<\n" +
 	"\x0eAddressesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"k\n" +
@@ -2854,7 +3386,7 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\bartifact\x18\x01 \x01(\v2\x1a.instar.driver.v1.ArtifactR\bartifact\"9\n" +
 	"\rFetchResponse\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\x03R\x04done\x12\x14\n" +
-	"\x05total\x18\x02 \x01(\x03R\x05total\"\xb1\a\n" +
+	"\x05total\x18\x02 \x01(\x03R\x05total\"\xdd\a\n" +
 	"\rCreateRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1e\n" +
@@ -2876,7 +3408,9 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\asecrets\x18\x0f \x03(\v2,.instar.driver.v1.CreateRequest.SecretsEntryR\asecrets\x12\x1a\n" +
 	"\bterminal\x18\x10 \x01(\bR\bterminal\x122\n" +
 	"\avolumes\x18\x11 \x03(\v2\x18.instar.driver.v1.VolumeR\avolumes\x12@\n" +
-	"\x05hosts\x18\x12 \x03(\v2*.instar.driver.v1.CreateRequest.HostsEntryR\x05hosts\x1a6\n" +
+	"\x05hosts\x18\x12 \x03(\v2*.instar.driver.v1.CreateRequest.HostsEntryR\x05hosts\x12\x18\n" +
+	"\aproject\x18\x13 \x01(\tR\aproject\x12\x10\n" +
+	"\x03dns\x18\x14 \x01(\tR\x03dns\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
@@ -2965,7 +3499,41 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\atimeout\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\atimeout\"L\n" +
 	"\x18RunHealthCommandResponse\x12\x18\n" +
 	"\afailure\x18\x01 \x01(\tR\afailure\x12\x16\n" +
-	"\x06output\x18\x02 \x01(\fR\x06output*\xa1\x01\n" +
+	"\x06output\x18\x02 \x01(\fR\x06output\"N\n" +
+	"\x14DescribeImageRequest\x126\n" +
+	"\bartifact\x18\x01 \x01(\v2\x1a.instar.driver.v1.ArtifactR\bartifact\"k\n" +
+	"\x15DescribeImageResponse\x12\x1b\n" +
+	"\ttcp_ports\x18\x01 \x03(\x05R\btcpPorts\x12\x1b\n" +
+	"\tudp_ports\x18\x02 \x03(\x05R\budpPorts\x12\x18\n" +
+	"\avolumes\x18\x03 \x03(\tR\avolumes\"s\n" +
+	"\x11FindVolumeRequest\x12\x16\n" +
+	"\x06source\x18\x01 \x01(\tR\x06source\x12\x18\n" +
+	"\aproject\x18\x02 \x01(\tR\aproject\x12\x18\n" +
+	"\aservice\x18\x03 \x01(\tR\aservice\x12\x12\n" +
+	"\x04path\x18\x04 \x01(\tR\x04path\"x\n" +
+	"\x12FindVolumeResponse\x12\x16\n" +
+	"\x06source\x18\x01 \x01(\tR\x06source\x12\x10\n" +
+	"\x03dir\x18\x02 \x01(\tR\x03dir\x128\n" +
+	"\awriters\x18\x03 \x03(\v2\x1e.instar.driver.v1.VolumeWriterR\awriters\"p\n" +
+	"\fVolumeWriter\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\aproject\x18\x02 \x01(\tR\aproject\x12\x18\n" +
+	"\aservice\x18\x03 \x01(\tR\aservice\x12\x18\n" +
+	"\arunning\x18\x04 \x01(\bR\arunning\"\xbb\x01\n" +
+	"\vExecRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
+	"\acommand\x18\x02 \x03(\tR\acommand\x12\x12\n" +
+	"\x04user\x18\x03 \x01(\tR\x04user\x12\x1a\n" +
+	"\bterminal\x18\x04 \x01(\bR\bterminal\x12\x12\n" +
+	"\x04data\x18\x05 \x01(\fR\x04data\x12\x12\n" +
+	"\x04rows\x18\x06 \x01(\rR\x04rows\x12\x18\n" +
+	"\acolumns\x18\a \x01(\rR\acolumns\x12\x10\n" +
+	"\x03end\x18\b \x01(\bR\x03end\"f\n" +
+	"\fExecResponse\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\x12\x16\n" +
+	"\x06stderr\x18\x02 \x01(\bR\x06stderr\x12\x16\n" +
+	"\x06exited\x18\x03 \x01(\bR\x06exited\x12\x12\n" +
+	"\x04code\x18\x04 \x01(\x05R\x04code*\xa1\x01\n" +
 	"\rInstanceState\x12\x1e\n" +
 	"\x1aINSTANCE_STATE_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17INSTANCE_STATE_CREATING\x10\x01\x12\x1a\n" +
@@ -2975,7 +3543,7 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\fEvidenceKind\x12\x1d\n" +
 	"\x19EVIDENCE_KIND_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17EVIDENCE_KIND_SIGNATURE\x10\x01\x12\x16\n" +
-	"\x12EVIDENCE_KIND_BILL\x10\x022\xb7\v\n" +
+	"\x12EVIDENCE_KIND_BILL\x10\x022\xbd\r\n" +
 	"\x0eComputeService\x12N\n" +
 	"\aResolve\x12 .instar.driver.v1.ResolveRequest\x1a!.instar.driver.v1.ResolveResponse\x12J\n" +
 	"\x05Fetch\x12\x1e.instar.driver.v1.FetchRequest\x1a\x1f.instar.driver.v1.FetchResponse0\x01\x12K\n" +
@@ -2993,7 +3561,11 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\fFindEvidence\x12%.instar.driver.v1.FindEvidenceRequest\x1a&.instar.driver.v1.FindEvidenceResponse0\x01\x12]\n" +
 	"\fListVersions\x12%.instar.driver.v1.ListVersionsRequest\x1a&.instar.driver.v1.ListVersionsResponse\x12`\n" +
 	"\rCheckWorkload\x12&.instar.driver.v1.CheckWorkloadRequest\x1a'.instar.driver.v1.CheckWorkloadResponse\x12i\n" +
-	"\x10RunHealthCommand\x12).instar.driver.v1.RunHealthCommandRequest\x1a*.instar.driver.v1.RunHealthCommandResponseB7Z5github.com/instarhq/instar/sdk/wire/driverv1;driverv1b\x06proto3"
+	"\x10RunHealthCommand\x12).instar.driver.v1.RunHealthCommandRequest\x1a*.instar.driver.v1.RunHealthCommandResponse\x12`\n" +
+	"\rDescribeImage\x12&.instar.driver.v1.DescribeImageRequest\x1a'.instar.driver.v1.DescribeImageResponse\x12W\n" +
+	"\n" +
+	"FindVolume\x12#.instar.driver.v1.FindVolumeRequest\x1a$.instar.driver.v1.FindVolumeResponse\x12I\n" +
+	"\x04Exec\x12\x1d.instar.driver.v1.ExecRequest\x1a\x1e.instar.driver.v1.ExecResponse(\x010\x01B7Z5github.com/instarhq/instar/sdk/wire/driverv1;driverv1b\x06proto3"
 
 var (
 	file_instar_driver_v1_compute_proto_rawDescOnce sync.Once
@@ -3008,7 +3580,7 @@ func file_instar_driver_v1_compute_proto_rawDescGZIP() []byte {
 }
 
 var file_instar_driver_v1_compute_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_instar_driver_v1_compute_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_instar_driver_v1_compute_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_instar_driver_v1_compute_proto_goTypes = []any{
 	(InstanceState)(0),               // 0: instar.driver.v1.InstanceState
 	(EvidenceKind)(0),                // 1: instar.driver.v1.EvidenceKind
@@ -3055,90 +3627,105 @@ var file_instar_driver_v1_compute_proto_goTypes = []any{
 	(*CheckWorkloadResponse)(nil),    // 42: instar.driver.v1.CheckWorkloadResponse
 	(*RunHealthCommandRequest)(nil),  // 43: instar.driver.v1.RunHealthCommandRequest
 	(*RunHealthCommandResponse)(nil), // 44: instar.driver.v1.RunHealthCommandResponse
-	nil,                              // 45: instar.driver.v1.Instance.AddressesEntry
-	nil,                              // 46: instar.driver.v1.CreateRequest.EnvEntry
-	nil,                              // 47: instar.driver.v1.CreateRequest.SecretsEntry
-	nil,                              // 48: instar.driver.v1.CreateRequest.HostsEntry
-	(*timestamppb.Timestamp)(nil),    // 49: google.protobuf.Timestamp
-	(*Resources)(nil),                // 50: instar.driver.v1.Resources
-	(*durationpb.Duration)(nil),      // 51: google.protobuf.Duration
+	(*DescribeImageRequest)(nil),     // 45: instar.driver.v1.DescribeImageRequest
+	(*DescribeImageResponse)(nil),    // 46: instar.driver.v1.DescribeImageResponse
+	(*FindVolumeRequest)(nil),        // 47: instar.driver.v1.FindVolumeRequest
+	(*FindVolumeResponse)(nil),       // 48: instar.driver.v1.FindVolumeResponse
+	(*VolumeWriter)(nil),             // 49: instar.driver.v1.VolumeWriter
+	(*ExecRequest)(nil),              // 50: instar.driver.v1.ExecRequest
+	(*ExecResponse)(nil),             // 51: instar.driver.v1.ExecResponse
+	nil,                              // 52: instar.driver.v1.Instance.AddressesEntry
+	nil,                              // 53: instar.driver.v1.CreateRequest.EnvEntry
+	nil,                              // 54: instar.driver.v1.CreateRequest.SecretsEntry
+	nil,                              // 55: instar.driver.v1.CreateRequest.HostsEntry
+	(*timestamppb.Timestamp)(nil),    // 56: google.protobuf.Timestamp
+	(*Resources)(nil),                // 57: instar.driver.v1.Resources
+	(*durationpb.Duration)(nil),      // 58: google.protobuf.Duration
 }
 var file_instar_driver_v1_compute_proto_depIdxs = []int32{
-	49, // 0: instar.driver.v1.Exit.at:type_name -> google.protobuf.Timestamp
+	56, // 0: instar.driver.v1.Exit.at:type_name -> google.protobuf.Timestamp
 	0,  // 1: instar.driver.v1.Instance.state:type_name -> instar.driver.v1.InstanceState
-	45, // 2: instar.driver.v1.Instance.addresses:type_name -> instar.driver.v1.Instance.AddressesEntry
-	49, // 3: instar.driver.v1.Instance.created:type_name -> google.protobuf.Timestamp
+	52, // 2: instar.driver.v1.Instance.addresses:type_name -> instar.driver.v1.Instance.AddressesEntry
+	56, // 3: instar.driver.v1.Instance.created:type_name -> google.protobuf.Timestamp
 	6,  // 4: instar.driver.v1.Instance.exit:type_name -> instar.driver.v1.Exit
 	8,  // 5: instar.driver.v1.Instance.drift:type_name -> instar.driver.v1.Drift
-	49, // 6: instar.driver.v1.Drift.since:type_name -> google.protobuf.Timestamp
+	56, // 6: instar.driver.v1.Drift.since:type_name -> google.protobuf.Timestamp
 	2,  // 7: instar.driver.v1.ResolveRequest.artifact:type_name -> instar.driver.v1.Artifact
 	10, // 8: instar.driver.v1.ResolveRequest.rule:type_name -> instar.driver.v1.SourceRule
 	2,  // 9: instar.driver.v1.ResolveResponse.artifact:type_name -> instar.driver.v1.Artifact
 	2,  // 10: instar.driver.v1.FetchRequest.artifact:type_name -> instar.driver.v1.Artifact
 	2,  // 11: instar.driver.v1.CreateRequest.artifact:type_name -> instar.driver.v1.Artifact
-	46, // 12: instar.driver.v1.CreateRequest.env:type_name -> instar.driver.v1.CreateRequest.EnvEntry
+	53, // 12: instar.driver.v1.CreateRequest.env:type_name -> instar.driver.v1.CreateRequest.EnvEntry
 	3,  // 13: instar.driver.v1.CreateRequest.ports:type_name -> instar.driver.v1.Port
-	50, // 14: instar.driver.v1.CreateRequest.resources:type_name -> instar.driver.v1.Resources
+	57, // 14: instar.driver.v1.CreateRequest.resources:type_name -> instar.driver.v1.Resources
 	4,  // 15: instar.driver.v1.CreateRequest.mounts:type_name -> instar.driver.v1.Mount
-	51, // 16: instar.driver.v1.CreateRequest.grace:type_name -> google.protobuf.Duration
-	47, // 17: instar.driver.v1.CreateRequest.secrets:type_name -> instar.driver.v1.CreateRequest.SecretsEntry
+	58, // 16: instar.driver.v1.CreateRequest.grace:type_name -> google.protobuf.Duration
+	54, // 17: instar.driver.v1.CreateRequest.secrets:type_name -> instar.driver.v1.CreateRequest.SecretsEntry
 	5,  // 18: instar.driver.v1.CreateRequest.volumes:type_name -> instar.driver.v1.Volume
-	48, // 19: instar.driver.v1.CreateRequest.hosts:type_name -> instar.driver.v1.CreateRequest.HostsEntry
+	55, // 19: instar.driver.v1.CreateRequest.hosts:type_name -> instar.driver.v1.CreateRequest.HostsEntry
 	7,  // 20: instar.driver.v1.CreateResponse.instance:type_name -> instar.driver.v1.Instance
-	51, // 21: instar.driver.v1.DestroyRequest.grace:type_name -> google.protobuf.Duration
+	58, // 21: instar.driver.v1.DestroyRequest.grace:type_name -> google.protobuf.Duration
 	7,  // 22: instar.driver.v1.InspectResponse.instance:type_name -> instar.driver.v1.Instance
 	7,  // 23: instar.driver.v1.ListResponse.instances:type_name -> instar.driver.v1.Instance
 	7,  // 24: instar.driver.v1.WatchResponse.instance:type_name -> instar.driver.v1.Instance
-	49, // 25: instar.driver.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
-	51, // 26: instar.driver.v1.UsageRequest.interval:type_name -> google.protobuf.Duration
+	56, // 25: instar.driver.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
+	58, // 26: instar.driver.v1.UsageRequest.interval:type_name -> google.protobuf.Duration
 	30, // 27: instar.driver.v1.UsageResponse.samples:type_name -> instar.driver.v1.UsageSample
-	49, // 28: instar.driver.v1.UsageSample.at:type_name -> google.protobuf.Timestamp
+	56, // 28: instar.driver.v1.UsageSample.at:type_name -> google.protobuf.Timestamp
 	2,  // 29: instar.driver.v1.FindEvidenceRequest.artifact:type_name -> instar.driver.v1.Artifact
 	1,  // 30: instar.driver.v1.FindEvidenceRequest.kinds:type_name -> instar.driver.v1.EvidenceKind
 	10, // 31: instar.driver.v1.FindEvidenceRequest.rule:type_name -> instar.driver.v1.SourceRule
 	1,  // 32: instar.driver.v1.FindEvidenceResponse.kind:type_name -> instar.driver.v1.EvidenceKind
 	14, // 33: instar.driver.v1.CheckWorkloadRequest.spec:type_name -> instar.driver.v1.CreateRequest
 	14, // 34: instar.driver.v1.RunHealthCommandRequest.spec:type_name -> instar.driver.v1.CreateRequest
-	51, // 35: instar.driver.v1.RunHealthCommandRequest.timeout:type_name -> google.protobuf.Duration
-	9,  // 36: instar.driver.v1.ComputeService.Resolve:input_type -> instar.driver.v1.ResolveRequest
-	12, // 37: instar.driver.v1.ComputeService.Fetch:input_type -> instar.driver.v1.FetchRequest
-	14, // 38: instar.driver.v1.ComputeService.Create:input_type -> instar.driver.v1.CreateRequest
-	18, // 39: instar.driver.v1.ComputeService.Destroy:input_type -> instar.driver.v1.DestroyRequest
-	20, // 40: instar.driver.v1.ComputeService.Inspect:input_type -> instar.driver.v1.InspectRequest
-	22, // 41: instar.driver.v1.ComputeService.List:input_type -> instar.driver.v1.ListRequest
-	24, // 42: instar.driver.v1.ComputeService.Watch:input_type -> instar.driver.v1.WatchRequest
-	26, // 43: instar.driver.v1.ComputeService.Logs:input_type -> instar.driver.v1.LogsRequest
-	28, // 44: instar.driver.v1.ComputeService.Usage:input_type -> instar.driver.v1.UsageRequest
-	31, // 45: instar.driver.v1.ComputeService.Prune:input_type -> instar.driver.v1.PruneRequest
-	33, // 46: instar.driver.v1.ComputeService.ExportArtifact:input_type -> instar.driver.v1.ExportArtifactRequest
-	35, // 47: instar.driver.v1.ComputeService.ImportArtifact:input_type -> instar.driver.v1.ImportArtifactRequest
-	15, // 48: instar.driver.v1.ComputeService.Attach:input_type -> instar.driver.v1.AttachRequest
-	37, // 49: instar.driver.v1.ComputeService.FindEvidence:input_type -> instar.driver.v1.FindEvidenceRequest
-	39, // 50: instar.driver.v1.ComputeService.ListVersions:input_type -> instar.driver.v1.ListVersionsRequest
-	41, // 51: instar.driver.v1.ComputeService.CheckWorkload:input_type -> instar.driver.v1.CheckWorkloadRequest
-	43, // 52: instar.driver.v1.ComputeService.RunHealthCommand:input_type -> instar.driver.v1.RunHealthCommandRequest
-	11, // 53: instar.driver.v1.ComputeService.Resolve:output_type -> instar.driver.v1.ResolveResponse
-	13, // 54: instar.driver.v1.ComputeService.Fetch:output_type -> instar.driver.v1.FetchResponse
-	17, // 55: instar.driver.v1.ComputeService.Create:output_type -> instar.driver.v1.CreateResponse
-	19, // 56: instar.driver.v1.ComputeService.Destroy:output_type -> instar.driver.v1.DestroyResponse
-	21, // 57: instar.driver.v1.ComputeService.Inspect:output_type -> instar.driver.v1.InspectResponse
-	23, // 58: instar.driver.v1.ComputeService.List:output_type -> instar.driver.v1.ListResponse
-	25, // 59: instar.driver.v1.ComputeService.Watch:output_type -> instar.driver.v1.WatchResponse
-	27, // 60: instar.driver.v1.ComputeService.Logs:output_type -> instar.driver.v1.LogsResponse
-	29, // 61: instar.driver.v1.ComputeService.Usage:output_type -> instar.driver.v1.UsageResponse
-	32, // 62: instar.driver.v1.ComputeService.Prune:output_type -> instar.driver.v1.PruneResponse
-	34, // 63: instar.driver.v1.ComputeService.ExportArtifact:output_type -> instar.driver.v1.ExportArtifactResponse
-	36, // 64: instar.driver.v1.ComputeService.ImportArtifact:output_type -> instar.driver.v1.ImportArtifactResponse
-	16, // 65: instar.driver.v1.ComputeService.Attach:output_type -> instar.driver.v1.AttachResponse
-	38, // 66: instar.driver.v1.ComputeService.FindEvidence:output_type -> instar.driver.v1.FindEvidenceResponse
-	40, // 67: instar.driver.v1.ComputeService.ListVersions:output_type -> instar.driver.v1.ListVersionsResponse
-	42, // 68: instar.driver.v1.ComputeService.CheckWorkload:output_type -> instar.driver.v1.CheckWorkloadResponse
-	44, // 69: instar.driver.v1.ComputeService.RunHealthCommand:output_type -> instar.driver.v1.RunHealthCommandResponse
-	53, // [53:70] is the sub-list for method output_type
-	36, // [36:53] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	58, // 35: instar.driver.v1.RunHealthCommandRequest.timeout:type_name -> google.protobuf.Duration
+	2,  // 36: instar.driver.v1.DescribeImageRequest.artifact:type_name -> instar.driver.v1.Artifact
+	49, // 37: instar.driver.v1.FindVolumeResponse.writers:type_name -> instar.driver.v1.VolumeWriter
+	9,  // 38: instar.driver.v1.ComputeService.Resolve:input_type -> instar.driver.v1.ResolveRequest
+	12, // 39: instar.driver.v1.ComputeService.Fetch:input_type -> instar.driver.v1.FetchRequest
+	14, // 40: instar.driver.v1.ComputeService.Create:input_type -> instar.driver.v1.CreateRequest
+	18, // 41: instar.driver.v1.ComputeService.Destroy:input_type -> instar.driver.v1.DestroyRequest
+	20, // 42: instar.driver.v1.ComputeService.Inspect:input_type -> instar.driver.v1.InspectRequest
+	22, // 43: instar.driver.v1.ComputeService.List:input_type -> instar.driver.v1.ListRequest
+	24, // 44: instar.driver.v1.ComputeService.Watch:input_type -> instar.driver.v1.WatchRequest
+	26, // 45: instar.driver.v1.ComputeService.Logs:input_type -> instar.driver.v1.LogsRequest
+	28, // 46: instar.driver.v1.ComputeService.Usage:input_type -> instar.driver.v1.UsageRequest
+	31, // 47: instar.driver.v1.ComputeService.Prune:input_type -> instar.driver.v1.PruneRequest
+	33, // 48: instar.driver.v1.ComputeService.ExportArtifact:input_type -> instar.driver.v1.ExportArtifactRequest
+	35, // 49: instar.driver.v1.ComputeService.ImportArtifact:input_type -> instar.driver.v1.ImportArtifactRequest
+	15, // 50: instar.driver.v1.ComputeService.Attach:input_type -> instar.driver.v1.AttachRequest
+	37, // 51: instar.driver.v1.ComputeService.FindEvidence:input_type -> instar.driver.v1.FindEvidenceRequest
+	39, // 52: instar.driver.v1.ComputeService.ListVersions:input_type -> instar.driver.v1.ListVersionsRequest
+	41, // 53: instar.driver.v1.ComputeService.CheckWorkload:input_type -> instar.driver.v1.CheckWorkloadRequest
+	43, // 54: instar.driver.v1.ComputeService.RunHealthCommand:input_type -> instar.driver.v1.RunHealthCommandRequest
+	45, // 55: instar.driver.v1.ComputeService.DescribeImage:input_type -> instar.driver.v1.DescribeImageRequest
+	47, // 56: instar.driver.v1.ComputeService.FindVolume:input_type -> instar.driver.v1.FindVolumeRequest
+	50, // 57: instar.driver.v1.ComputeService.Exec:input_type -> instar.driver.v1.ExecRequest
+	11, // 58: instar.driver.v1.ComputeService.Resolve:output_type -> instar.driver.v1.ResolveResponse
+	13, // 59: instar.driver.v1.ComputeService.Fetch:output_type -> instar.driver.v1.FetchResponse
+	17, // 60: instar.driver.v1.ComputeService.Create:output_type -> instar.driver.v1.CreateResponse
+	19, // 61: instar.driver.v1.ComputeService.Destroy:output_type -> instar.driver.v1.DestroyResponse
+	21, // 62: instar.driver.v1.ComputeService.Inspect:output_type -> instar.driver.v1.InspectResponse
+	23, // 63: instar.driver.v1.ComputeService.List:output_type -> instar.driver.v1.ListResponse
+	25, // 64: instar.driver.v1.ComputeService.Watch:output_type -> instar.driver.v1.WatchResponse
+	27, // 65: instar.driver.v1.ComputeService.Logs:output_type -> instar.driver.v1.LogsResponse
+	29, // 66: instar.driver.v1.ComputeService.Usage:output_type -> instar.driver.v1.UsageResponse
+	32, // 67: instar.driver.v1.ComputeService.Prune:output_type -> instar.driver.v1.PruneResponse
+	34, // 68: instar.driver.v1.ComputeService.ExportArtifact:output_type -> instar.driver.v1.ExportArtifactResponse
+	36, // 69: instar.driver.v1.ComputeService.ImportArtifact:output_type -> instar.driver.v1.ImportArtifactResponse
+	16, // 70: instar.driver.v1.ComputeService.Attach:output_type -> instar.driver.v1.AttachResponse
+	38, // 71: instar.driver.v1.ComputeService.FindEvidence:output_type -> instar.driver.v1.FindEvidenceResponse
+	40, // 72: instar.driver.v1.ComputeService.ListVersions:output_type -> instar.driver.v1.ListVersionsResponse
+	42, // 73: instar.driver.v1.ComputeService.CheckWorkload:output_type -> instar.driver.v1.CheckWorkloadResponse
+	44, // 74: instar.driver.v1.ComputeService.RunHealthCommand:output_type -> instar.driver.v1.RunHealthCommandResponse
+	46, // 75: instar.driver.v1.ComputeService.DescribeImage:output_type -> instar.driver.v1.DescribeImageResponse
+	48, // 76: instar.driver.v1.ComputeService.FindVolume:output_type -> instar.driver.v1.FindVolumeResponse
+	51, // 77: instar.driver.v1.ComputeService.Exec:output_type -> instar.driver.v1.ExecResponse
+	58, // [58:78] is the sub-list for method output_type
+	38, // [38:58] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_instar_driver_v1_compute_proto_init() }
@@ -3153,7 +3740,7 @@ func file_instar_driver_v1_compute_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_instar_driver_v1_compute_proto_rawDesc), len(file_instar_driver_v1_compute_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   47,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

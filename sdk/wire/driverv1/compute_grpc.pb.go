@@ -36,14 +36,17 @@ const (
 	ComputeService_ListVersions_FullMethodName     = "/instar.driver.v1.ComputeService/ListVersions"
 	ComputeService_CheckWorkload_FullMethodName    = "/instar.driver.v1.ComputeService/CheckWorkload"
 	ComputeService_RunHealthCommand_FullMethodName = "/instar.driver.v1.ComputeService/RunHealthCommand"
+	ComputeService_DescribeImage_FullMethodName    = "/instar.driver.v1.ComputeService/DescribeImage"
+	ComputeService_FindVolume_FullMethodName       = "/instar.driver.v1.ComputeService/FindVolume"
+	ComputeService_Exec_FullMethodName             = "/instar.driver.v1.ComputeService/Exec"
 )
 
 // ComputeServiceClient is the client API for ComputeService service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ComputeService runs instances. An instance is created and destroyed, but never modified: there is no Start, Stop,
-// Update or Exec. Instances survive the driver's process if the backend allows it, and a new process finds them.
+// ComputeService runs instances. An instance is created and destroyed, but never modified: there is no Start, Stop
+// or Update. Instances survive the driver's process if the backend allows it, and a new process finds them.
 type ComputeServiceClient interface {
 	// Resolve pins an artifact: it returns the artifact with its digest. It may fetch the artifact, but changes nothing
 	// else. While the source does not change, the digest is always the same. Limit: 1 h.
@@ -146,6 +149,23 @@ type ComputeServiceClient interface {
 	// Errors: NOT_FOUND if the instance does not run; UNAVAILABLE if the backend is down. After an error, the daemon keeps
 	// its verdict about the instance.
 	RunHealthCommand(ctx context.Context, in *RunHealthCommandRequest, opts ...grpc.CallOption) (*RunHealthCommandResponse, error)
+	// DescribeImage reads the ports and volumes that a pinned artifact declares, without fetching its content. Only with
+	// capability "images". Limit: 5 min.
+	//
+	// Errors: NOT_FOUND if neither the target nor the source has the artifact; UNAVAILABLE if one does not answer.
+	DescribeImage(ctx context.Context, in *DescribeImageRequest, opts ...grpc.CallOption) (*DescribeImageResponse, error)
+	// FindVolume finds existing data, and the containers that can write to it and are no instances of the target. It
+	// changes nothing. Only with capability "find-volumes". Limit: 30 s.
+	//
+	// Errors: NOT_FOUND if the data does not exist; UNAVAILABLE if the backend does not answer.
+	FindVolume(ctx context.Context, in *FindVolumeRequest, opts ...grpc.CallOption) (*FindVolumeResponse, error)
+	// Exec runs a command in a running instance, with the files and the environment of its program. Without a terminal all
+	// bytes pass unchanged. If the call is cancelled, the driver kills the command if it can. The command itself is not
+	// drift, but the next Inspect reports what it has changed in the instance. Only with capability "exec".
+	//
+	// Errors: NOT_FOUND if the instance does not run; INVALID_CONFIG at "command" if that is empty; UNAVAILABLE if the
+	// backend is down.
+	Exec(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ExecRequest, ExecResponse], error)
 }
 
 type computeServiceClient struct {
@@ -386,12 +406,45 @@ func (c *computeServiceClient) RunHealthCommand(ctx context.Context, in *RunHeal
 	return out, nil
 }
 
+func (c *computeServiceClient) DescribeImage(ctx context.Context, in *DescribeImageRequest, opts ...grpc.CallOption) (*DescribeImageResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DescribeImageResponse)
+	err := c.cc.Invoke(ctx, ComputeService_DescribeImage_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *computeServiceClient) FindVolume(ctx context.Context, in *FindVolumeRequest, opts ...grpc.CallOption) (*FindVolumeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FindVolumeResponse)
+	err := c.cc.Invoke(ctx, ComputeService_FindVolume_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *computeServiceClient) Exec(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ExecRequest, ExecResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &ComputeService_ServiceDesc.Streams[8], ComputeService_Exec_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ExecRequest, ExecResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ComputeService_ExecClient = grpc.BidiStreamingClient[ExecRequest, ExecResponse]
+
 // ComputeServiceServer is the server API for ComputeService service.
 // All implementations must embed UnimplementedComputeServiceServer
 // for forward compatibility.
 //
-// ComputeService runs instances. An instance is created and destroyed, but never modified: there is no Start, Stop,
-// Update or Exec. Instances survive the driver's process if the backend allows it, and a new process finds them.
+// ComputeService runs instances. An instance is created and destroyed, but never modified: there is no Start, Stop
+// or Update. Instances survive the driver's process if the backend allows it, and a new process finds them.
 type ComputeServiceServer interface {
 	// Resolve pins an artifact: it returns the artifact with its digest. It may fetch the artifact, but changes nothing
 	// else. While the source does not change, the digest is always the same. Limit: 1 h.
@@ -494,6 +547,23 @@ type ComputeServiceServer interface {
 	// Errors: NOT_FOUND if the instance does not run; UNAVAILABLE if the backend is down. After an error, the daemon keeps
 	// its verdict about the instance.
 	RunHealthCommand(context.Context, *RunHealthCommandRequest) (*RunHealthCommandResponse, error)
+	// DescribeImage reads the ports and volumes that a pinned artifact declares, without fetching its content. Only with
+	// capability "images". Limit: 5 min.
+	//
+	// Errors: NOT_FOUND if neither the target nor the source has the artifact; UNAVAILABLE if one does not answer.
+	DescribeImage(context.Context, *DescribeImageRequest) (*DescribeImageResponse, error)
+	// FindVolume finds existing data, and the containers that can write to it and are no instances of the target. It
+	// changes nothing. Only with capability "find-volumes". Limit: 30 s.
+	//
+	// Errors: NOT_FOUND if the data does not exist; UNAVAILABLE if the backend does not answer.
+	FindVolume(context.Context, *FindVolumeRequest) (*FindVolumeResponse, error)
+	// Exec runs a command in a running instance, with the files and the environment of its program. Without a terminal all
+	// bytes pass unchanged. If the call is cancelled, the driver kills the command if it can. The command itself is not
+	// drift, but the next Inspect reports what it has changed in the instance. Only with capability "exec".
+	//
+	// Errors: NOT_FOUND if the instance does not run; INVALID_CONFIG at "command" if that is empty; UNAVAILABLE if the
+	// backend is down.
+	Exec(grpc.BidiStreamingServer[ExecRequest, ExecResponse]) error
 	mustEmbedUnimplementedComputeServiceServer()
 }
 
@@ -554,6 +624,15 @@ func (UnimplementedComputeServiceServer) CheckWorkload(context.Context, *CheckWo
 }
 func (UnimplementedComputeServiceServer) RunHealthCommand(context.Context, *RunHealthCommandRequest) (*RunHealthCommandResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RunHealthCommand not implemented")
+}
+func (UnimplementedComputeServiceServer) DescribeImage(context.Context, *DescribeImageRequest) (*DescribeImageResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DescribeImage not implemented")
+}
+func (UnimplementedComputeServiceServer) FindVolume(context.Context, *FindVolumeRequest) (*FindVolumeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FindVolume not implemented")
+}
+func (UnimplementedComputeServiceServer) Exec(grpc.BidiStreamingServer[ExecRequest, ExecResponse]) error {
+	return status.Error(codes.Unimplemented, "method Exec not implemented")
 }
 func (UnimplementedComputeServiceServer) mustEmbedUnimplementedComputeServiceServer() {}
 func (UnimplementedComputeServiceServer) testEmbeddedByValue()                        {}
@@ -818,6 +897,49 @@ func _ComputeService_RunHealthCommand_Handler(srv interface{}, ctx context.Conte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ComputeService_DescribeImage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DescribeImageRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ComputeServiceServer).DescribeImage(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ComputeService_DescribeImage_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ComputeServiceServer).DescribeImage(ctx, req.(*DescribeImageRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ComputeService_FindVolume_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindVolumeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ComputeServiceServer).FindVolume(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ComputeService_FindVolume_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ComputeServiceServer).FindVolume(ctx, req.(*FindVolumeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ComputeService_Exec_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(ComputeServiceServer).Exec(&grpc.GenericServerStream[ExecRequest, ExecResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ComputeService_ExecServer = grpc.BidiStreamingServer[ExecRequest, ExecResponse]
+
 // ComputeService_ServiceDesc is the grpc.ServiceDesc for ComputeService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -861,6 +983,14 @@ var ComputeService_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "RunHealthCommand",
 			Handler:    _ComputeService_RunHealthCommand_Handler,
 		},
+		{
+			MethodName: "DescribeImage",
+			Handler:    _ComputeService_DescribeImage_Handler,
+		},
+		{
+			MethodName: "FindVolume",
+			Handler:    _ComputeService_FindVolume_Handler,
+		},
 	},
 	Streams: []grpc.StreamDesc{
 		{
@@ -903,6 +1033,12 @@ var ComputeService_ServiceDesc = grpc.ServiceDesc{
 			StreamName:    "FindEvidence",
 			Handler:       _ComputeService_FindEvidence_Handler,
 			ServerStreams: true,
+		},
+		{
+			StreamName:    "Exec",
+			Handler:       _ComputeService_Exec_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
 		},
 	},
 	Metadata: "instar/driver/v1/compute.proto",

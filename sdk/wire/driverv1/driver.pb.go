@@ -345,7 +345,8 @@ type DescribeResponse struct {
 	// "secrets" (CreateRequest.secrets, Mount.secret), "volumes" (CreateRequest.volumes), "engine-volumes" (Volume.source),
 	// "health-command" (RunHealthCommand), "expand-mounts" (Mount.expand),
 	// "freeze" (Instance.cgroup), "origins" (Evidence.digest of a signature may be that of the file or
-	// manifest from which the artifact was unpacked), "hosts" (CreateRequest.hosts).
+	// manifest from which the artifact was unpacked), "hosts" (CreateRequest.hosts), "projects" (CreateRequest.project
+	// and dns, Instance.ip), "images" (DescribeImage), "find-volumes" (FindVolume), "exec" (Exec).
 	// Traffic: "http" and "tcp" (listeners), "tls" (listeners with TLS), "hold" (Hold, Release), "latencies"
 	// (CountLatencies), "sticky" (Route.sticky), "wildcard-hosts" (Route.host); for Route.filters "allow", "rate-limit",
 	// "redirect", "exact-redirect", "maintenance", "basic-auth", "forward-auth",
