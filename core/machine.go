@@ -14,6 +14,8 @@ type Machine struct {
 	Node   string `json:"node"`
 	System string `json:"system,omitempty"` // "Debian GNU/Linux 12 (bookworm)"
 	Kernel string `json:"kernel,omitempty"` // the running one: "6.1.0-31-amd64"
+	// Architecture is that of the processor: "amd64". Empty: an older version.
+	Architecture string `json:"architecture,omitempty"`
 	// Restart has the reasons why the machine needs a restart; empty: it needs none.
 	Restart []string `json:"restart,omitempty"`
 	// Broken describes a problem of the installed packages, such as an interrupted installation.

@@ -120,6 +120,8 @@ type PatchStep struct {
 	Note     string         `json:"note,omitempty"` // why it waits, was refused or has failed
 	// Derive: if the source has nothing better, To is derived from the origin of From. Since LevelKeeping.
 	Derive bool `json:"derive,omitempty"`
+	// DerivedAt is when the command that derives has ended, also with a failure.
+	DerivedAt time.Time `json:"derived_at,omitzero"`
 	// Packages is the difference between the SBOMs of a derived To and of its parent, sorted by type and name.
 	Packages []PackageChange `json:"packages,omitempty"`
 	// Left has vulnerabilities that a derived To still has, the worst first, each with the reason.
