@@ -145,6 +145,7 @@ const (
 	VerbSecretRemove      Verb = "secret.remove"
 	VerbSecretRotate      Verb = "secret.rotate"
 	VerbSecretSet         Verb = "secret.set"
+	VerbSessionExec       Verb = "session.exec"
 	VerbSessionOpen       Verb = "session.open"
 	VerbTokenCreate       Verb = "token.create"
 	VerbTokenRevoke       Verb = "token.revoke"

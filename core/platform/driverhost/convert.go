@@ -75,8 +75,11 @@ func Schema(list []core.Attribute) (sdk.Schema, error) {
 	return out, nil
 }
 
-// Artifact converts an artifact.
+// Artifact converts an artifact. The declared source does not have a derived one.
 func Artifact(a core.Artifact) sdk.Artifact {
+	if a.IsDerived() {
+		return sdk.Artifact{Source: a.DerivedSource, Digest: string(a.Digest)}
+	}
 	return sdk.Artifact{Source: a.Source, Checksum: a.Checksum, Digest: string(a.Digest)}
 }
 
@@ -93,6 +96,7 @@ func InstanceSpec(
 		ID: i.ID, Cluster: cluster, Generation: generation, Service: i.Service,
 		Revision: r.Number, RevisionDigest: string(r.Digest), Artifact: Artifact(r.Spec.Artifact),
 		Config: r.Spec.Compute.Config, Env: r.Spec.Env,
+		Project:   r.Spec.Project,
 		Resources: sdk.Resources{CPU: r.Spec.Resources.CPU, Memory: r.Spec.Resources.Memory},
 		Grace:     r.Spec.Grace.Std(),
 	}
