@@ -38,6 +38,8 @@ type BackupRepository struct {
 	Saved map[string]time.Time `json:"saved,omitempty"`
 	// Failing has the actions whose latest job has failed, except restores.
 	Failing map[BackupAction]Failing `json:"failing,omitempty"`
+	// Drills has the results of the drills of its newest backups, by service. Since level 11.
+	Drills map[string]LastDrill `json:"drills,omitempty"`
 	// Warnings name the nodes that cannot use the repository. Only the answer to a BackupInit has them.
 	Warnings []string `json:"warnings,omitempty"`
 }
@@ -86,6 +88,9 @@ type BackupSchedule struct {
 	// Since is when its times were set, and Began when it has last begun a backup.
 	Since time.Time `json:"since,omitzero" readOnly:"true"`
 	Began time.Time `json:"began,omitzero" readOnly:"true"`
+	// Drill follows each of its backups; nil: none. Drilled is when it was set, or has last run. Since level 11.
+	Drill   *BackupDrillRequest `json:"drill,omitempty"`
+	Drilled time.Time           `json:"drilled,omitzero" readOnly:"true"`
 }
 
 // BackupKeep says how many backups of a schedule stay: the latest ones, and the last one of each of the latest days,

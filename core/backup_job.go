@@ -14,7 +14,13 @@ const (
 	BackupRestore BackupAction = "restore"
 	BackupCheck   BackupAction = "check"
 	BackupPrune   BackupAction = "prune" // deletes expired backups, and what interrupted ones have left
+
+	BackupDrill    BackupAction = "drill"    // restores a backup in a sandbox, and checks its services; since level 11
+	BackupRehearse BackupAction = "rehearse" // also applies a change there, and rolls it back; since level 11
 )
+
+// UsesSandbox reports whether the action is a drill or a rehearsal.
+func (a BackupAction) UsesSandbox() bool { return a == BackupDrill || a == BackupRehearse }
 
 // BackupJob is work on the repository. The leader runs it, and the next leader continues it.
 type BackupJob struct {
@@ -31,6 +37,10 @@ type BackupJob struct {
 	Ended    time.Time    `json:"ended,omitzero"`
 	Result   string       `json:"result,omitempty"`  // what it has done, as a sentence
 	Failure  string       `json:"failure,omitempty"` // also for a backup that is saved, but incomplete
+
+	// Drill is the request of a drill or a rehearsal, and Report is its result.
+	Drill  *BackupDrillRequest `json:"drill,omitempty"`
+	Report *DrillReport        `json:"report,omitempty"`
 }
 
 // IsRunning reports whether the job exists, and has not ended.

@@ -109,6 +109,8 @@ const (
 	ProblemBackupFails      ProblemCode = "backup_fails"
 	ProblemBackupOverdue    ProblemCode = "backup_overdue"
 	ProblemBackupPaused     ProblemCode = "backup_paused"
+	ProblemDrillFailed      ProblemCode = "drill_failed"
+	ProblemDrillOverdue     ProblemCode = "drill_overdue"
 	ProblemSnapshots        ProblemCode = "snapshots"
 	ProblemRecovery         ProblemCode = "recovery"
 	ProblemUnknownInstances ProblemCode = "unknown_instances"

@@ -164,8 +164,10 @@ const (
 	VerbBackupCheck      Verb = "backup.check"
 	VerbBackupCreate     Verb = "backup.create"
 	VerbBackupDone       Verb = "backup.done"
+	VerbBackupDrill      Verb = "backup.drill"
 	VerbBackupFailed     Verb = "backup.failed"
 	VerbBackupInit       Verb = "backup.init"
+	VerbBackupRehearse   Verb = "backup.rehearse"
 	VerbBackupRemove     Verb = "backup.remove"
 	VerbBackupReport     Verb = "backup.report" // of a node
 	VerbBackupRestore    Verb = "backup.restore"

@@ -234,6 +234,8 @@ var (
 		list("volumes", "sorted by name", volumeKind, func(s *stateSource) []core.VolumeSpec { return s.Spec.Volumes }),
 		number("copies_behind", "how many copies of its volumes are missing, or older than `max_loss`; 0 in a change",
 			func(s *stateSource) int { return s.CopiesBehind }),
+		length("drill_age", "since it last succeeded in a drill; 100 years if it never has, and 0 for a new service",
+			func(s *stateSource) core.Duration { return s.DrillAge }),
 		texts("secrets", "names of the secrets that it uses, sorted", (*stateSource).secrets),
 		list("tasks", "in the order declared", taskKind, func(s *stateSource) []core.TaskSpec { return s.Spec.Tasks }),
 		texts("calls", "names of the services whose addresses it uses, sorted", (*stateSource).calls),

@@ -57,4 +57,6 @@ type State struct {
 	Contents func() Contents
 	// CopiesBehind is the number of copies of its volumes that are not current. It is 0 for what a change declares.
 	CopiesBehind int
+	// DrillAge is the time since the service last served in a drill. It is 0 for a new service.
+	DrillAge core.Duration
 }

@@ -34,7 +34,7 @@ var (
 	taskMoments = []string{
 		string(core.TaskBeforeStart), string(core.TaskBeforeSwitch), string(core.TaskAfterSwitch),
 		string(core.TaskOnRollback),
-		string(core.TaskBeforeSnapshot), string(core.TaskAfterSnapshot),
+		string(core.TaskBeforeSnapshot), string(core.TaskAfterSnapshot), string(core.TaskInDrill),
 	}
 	taskOverlaps = []string{string(core.OverlapSkip), string(core.OverlapWait), string(core.OverlapReplace)}
 )

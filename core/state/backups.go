@@ -50,3 +50,17 @@ func FirstBackupHint(r Reader, vol *core.Volume) string {
 	}
 	return "instar backup create"
 }
+
+// LastDrill returns what the drills have found out about a service that exists.
+func LastDrill(r Reader, service string) (core.LastDrill, bool) {
+	repository, _ := BackupRepository(r) // without one, there was no drill
+	last, isKnown := repository.Drills[service]
+	if !isKnown || Services.Seq(r, service) == 0 {
+		return core.LastDrill{}, false
+	}
+
+	if first, _ := Revisions.Get(r, core.RevisionID(service, 1)); first.Created.After(last.At) {
+		return core.LastDrill{}, false // it is about an earlier service with this name
+	}
+	return last, true
+}
