@@ -226,6 +226,8 @@ type HealthCheck struct {
 	// Command runs in the instance, and passes if it exits with status 0. Empty: the check that the artifact declares.
 	// Since level 7.
 	Command []string `json:"command,omitempty"`
+	// AllowLoopback lets a tcp check pass if the program listens only on its own loopback interface. Since level 11.
+	AllowLoopback bool `json:"allow_loopback,omitempty"`
 }
 
 // Protocol is the protocol of a route's listener.

@@ -234,6 +234,8 @@ func (m TaskMoment) Text() string {
 		return "before a snapshot"
 	case TaskAfterSnapshot:
 		return "after a snapshot"
+	case TaskInDrill:
+		return "in a drill"
 	}
 	return string(m)
 }

@@ -157,6 +157,9 @@ type Instance struct {
 	Cgroup string
 	// IP is the IPv4 address of a running instance on its ProjectBridge; empty if it is on none.
 	IP string
+	// LoopbackPorts names the ports at which the program listens only on its own loopback interface, so that nothing
+	// reaches it. Only Inspect needs to set it.
+	LoopbackPorts []string
 }
 
 // Drift has the changes of a running instance or of a route that instar did not make. A drifted instance serves until

@@ -19,7 +19,7 @@ func ProjectBridge(cluster, project string) string {
 }
 
 // UnsupportedProjects is an attribute of Health that a driver with CapProjects sets if its target creates no bridges.
-// The value is the reason. Its instances then run as if they had no project.
+// The value is the reason. Its instances then share the network of those without a project.
 const UnsupportedProjects = "unsupported.projects"
 
 // OpenAddress is an attribute of Health that a compute driver sets if other machines can reach the ports of instances
