@@ -21,7 +21,7 @@ type objects struct {
 
 	derived *sync.Map // the last value of each Derived; shared by all drafts
 	// stamps has a number for each service, which changes with each of its objects. See PerService.
-	stamps     *btree.Map[string, uint64]
+	stamps     hidden
 	ownsStamps bool
 }
 
@@ -46,8 +46,7 @@ func (o *objects) draft() *objects {
 func (o *objects) freeze() { o.own, o.ownsStamps = nil, false }
 
 func (o *objects) get(kind core.Kind, id string) *entry {
-	e, _ := o.tables[kind].byID.Get(id)
-	return e
+	return o.tables[kind].find(id)
 }
 
 // value returns the value of an entry, or nil if it cannot be read any more.
@@ -96,12 +95,9 @@ func (o *objects) readable(kind core.Kind) *table {
 }
 
 // table has the objects of one kind, by id and by their index keys.
-type table struct {
-	byID    *btree.Map[string, *entry]
-	indexes [len(indexes)]*btree.BTreeG[*entry]
-}
+type table struct{ trees hidden }
 
-// indexes lists the secondary indexes, in the order of table.indexes.
+// indexes lists the secondary indexes, in the order of trees.indexes.
 var indexes = [...]struct {
 	name Index
 	key  func(*entry) string
@@ -116,7 +112,7 @@ const degree = 8
 
 func newTable() *table {
 	options := btree.Options{NoLocks: true, Degree: degree}
-	t := &table{byID: btree.NewMap[string, *entry](degree)}
+	t := &trees{byID: btree.NewMap[string, *entry](degree)}
 	for i := range indexes {
 		key := indexes[i].key
 		t.indexes[i] = btree.NewBTreeGOptions(func(a, b *entry) bool {
@@ -126,42 +122,42 @@ func newTable() *table {
 			return a.id < b.id
 		}, options)
 	}
-	return t
+	return &table{t}
 }
 
 func (t *table) copy() *table {
-	c := &table{byID: t.byID.Copy()}
-	for i := range t.indexes {
-		c.indexes[i] = t.indexes[i].Copy()
+	c := &trees{byID: treesOf(t).byID.Copy()}
+	for i := range indexes {
+		c.indexes[i] = treesOf(t).indexes[i].Copy()
 	}
-	return c
+	return &table{c}
 }
 
 // put returns the replaced entry, or nil.
 func (t *table) put(e *entry) *entry {
-	old, replaced := t.byID.Set(e.id, e)
+	old, replaced := treesOf(t).byID.Set(e.id, e)
 	for i := range indexes {
 		key := indexes[i].key(e)
 		if replaced {
 			if before := indexes[i].key(old); before != "" && before != key {
-				t.indexes[i].Delete(old)
+				treesOf(t).indexes[i].Delete(old)
 			}
 		}
 		if key != "" {
-			t.indexes[i].Set(e)
+			treesOf(t).indexes[i].Set(e)
 		}
 	}
 	return old
 }
 
 func (t *table) delete(id string) *entry {
-	old, found := t.byID.Delete(id)
+	old, found := treesOf(t).byID.Delete(id)
 	if !found {
 		return nil
 	}
 	for i := range indexes {
 		if indexes[i].key(old) != "" {
-			t.indexes[i].Delete(old)
+			treesOf(t).indexes[i].Delete(old)
 		}
 	}
 	return old
@@ -170,7 +166,7 @@ func (t *table) delete(id string) *entry {
 // prefixed yields the entries whose id starts with prefix, ordered by id.
 func (t *table) prefixed(prefix string) iter.Seq[*entry] {
 	return func(yield func(*entry) bool) {
-		t.byID.Ascend(prefix, func(id string, e *entry) bool { return strings.HasPrefix(id, prefix) && yield(e) })
+		t.ascendIDs(prefix, func(id string, e *entry) bool { return strings.HasPrefix(id, prefix) && yield(e) })
 	}
 }
 
@@ -182,7 +178,7 @@ func (t *table) indexed(index Index, key string) iter.Seq[*entry] {
 				continue
 			}
 			from := &entry{keys: keys{service: key, node: key, parent: key}}
-			t.indexes[i].Ascend(from, func(e *entry) bool {
+			t.ascendIndex(i, from, func(e *entry) bool {
 				return indexes[i].key(e) == key && yield(e)
 			})
 		}
@@ -194,7 +190,7 @@ func (t *table) keyed(index Index) iter.Seq[*entry] {
 	return func(yield func(*entry) bool) {
 		for i := range indexes {
 			if indexes[i].name == index {
-				t.indexes[i].Scan(yield)
+				t.scanIndex(i, yield)
 			}
 		}
 	}

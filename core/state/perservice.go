@@ -35,7 +35,7 @@ type stamped[T any] struct {
 // Of returns the value for a service; zero if that does not exist. Callers share it, and must not change it.
 func (d *PerService[T]) Of(r Reader, service string) (value T) {
 	all := r.objects()
-	stamp, exists := all.stamps.Get(service)
+	stamp, exists := all.stampOf(service)
 	if !exists {
 		return value
 	}
@@ -51,7 +51,7 @@ func (d *PerService[T]) Of(r Reader, service string) (value T) {
 	value = d.build(r, &svc)
 	known.mu.Lock()
 	defer known.mu.Unlock()
-	if known.values == nil || len(known.values) > 2*all.stamps.Len() { // most services were deleted
+	if known.values == nil || len(known.values) > 2*all.countStamps() { // most services were deleted
 		known.values = map[string]stamped[T]{}
 	}
 	if all.cache.failures.Load() == failures { // else the value may lack a revision
@@ -88,12 +88,12 @@ func (o *objects) stamp(kind core.Kind, e *entry) {
 	}
 	if !o.ownsStamps {
 		o.drafts.Lock()
-		o.stamps, o.ownsStamps = o.stamps.Copy(), true
+		o.stamps, o.ownsStamps = stampsOf(o).Copy(), true
 		o.drafts.Unlock()
 	}
 	if o.get(core.KindService, service) == nil {
-		o.stamps.Delete(service)
+		stampsOf(o).Delete(service)
 	} else {
-		o.stamps.Set(service, lastStamp.Add(1))
+		stampsOf(o).Set(service, lastStamp.Add(1))
 	}
 }

@@ -183,7 +183,7 @@ func (s *State) each(ctx context.Context, kind core.Kind, at uint64, visit func(
 // removedIn returns a change for every object that next lacks, or has with another service.
 func (o *objects) removedIn(next *objects, at uint64) (changes []Change) {
 	for kind, t := range o.tables {
-		t.byID.Scan(func(_ string, e *entry) bool {
+		t.ascendIDs("", func(_ string, e *entry) bool {
 			change := Change{Kind: kind, ID: e.id, Service: o.serviceOf(e), Seq: at}
 			if now := next.get(kind, e.id); now == nil || next.serviceOf(now) != change.Service {
 				changes = append(changes, change)
