@@ -133,6 +133,8 @@ type InstanceStatus struct {
 	Adoption *AdoptionProgress `json:"adoption,omitempty"`
 	// IP is its address in the network of its project, which only its node reaches. Since level 11.
 	IP string `json:"ip,omitempty"`
+	// LoopbackPort names a port whose check passes only because of HealthCheck.AllowLoopback. Since level 11.
+	LoopbackPort string `json:"loopback_port,omitempty"`
 }
 
 // Exit is the result of a task's command.

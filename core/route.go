@@ -53,10 +53,12 @@ type Pool struct {
 	Endpoints []Endpoint `json:"endpoints,omitempty"` // sorted by instance
 }
 
-// Endpoint is one instance of a pool. Only instances that were healthy are listed.
+// Endpoint is one instance of a pool. Only instances that were healthy are listed, except with Early.
 type Endpoint struct {
 	Instance string `json:"instance"`
 	Address  string `json:"address"` // host:port
+	// Early: a link lists it before it serves, because of Port.Early. Since level 11.
+	Early bool `json:"early,omitempty"`
 }
 
 // RouteStatus is the state of a route in one data plane, under RouteStatusID.

@@ -25,6 +25,7 @@ var healthSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
 	{Name: "timeout"},
 	{Name: "healthy_for"},
 	{Name: "failures"},
+	{Name: "allow_loopback"},
 }}
 
 var checkTypes = []string{string(core.CheckHTTP), string(core.CheckTCP), string(core.CheckCommand)}
@@ -54,6 +55,7 @@ func (s *serviceDecoder) health() {
 			HealthyFor: f.duration("healthy_for", 0, false),
 			Failures:   f.positive("failures", defaultFailures),
 		}
+		check.AllowLoopback = f.flag("allow_loopback")
 		if typ != core.CheckCommand || f.given("port") {
 			check.Port = s.portOf(f)
 		}
@@ -124,6 +126,10 @@ func (s *serviceChecker) health() {
 
 // healthProbe checks the attributes that depend on the kind of a check.
 func (s *serviceChecker) healthProbe(h *core.HealthCheck, at func(name string) []string) {
+	if h.AllowLoopback && h.Type != core.CheckTCP {
+		s.fault("Only for TCP", `Only health "tcp" has allow_loopback.`, at("allow_loopback")...)
+	}
+
 	isForHTTP := h.Path != "" || len(h.Status) > 0 || len(h.Headers) > 0
 	switch h.Type {
 	case core.CheckHTTP:
@@ -205,6 +211,9 @@ func (f *flattener) healthCheck(at string, h *core.HealthCheck) {
 	f.duration(at+".timeout", h.Timeout)
 	f.duration(at+".healthy_for", h.HealthyFor)
 	f.number(at+".failures", int64(h.Failures))
+	if h.AllowLoopback {
+		f.word(at+".allow_loopback", "true")
+	}
 }
 
 func (f *flattener) status(path string, status []int) {
