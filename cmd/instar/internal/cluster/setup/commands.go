@@ -35,6 +35,10 @@ func Commands(u *ui.UI) []*cli.Command {
 					Name: "network", Usage: "the `CIDR` in which the nodes reach each other (default: the addresses that ssh uses)",
 				},
 				&cli.StringFlag{Name: "name", Usage: "the `NAME` of a new cluster (default: the configured one, or main)"},
+				&cli.BoolFlag{
+					Name:  "install-programs",
+					Usage: "install rsync, restic, keepalived, nftables and btrfs-progs where they are missing, with apt-get or dnf",
+				},
 			}, common...),
 			Action: action(u, (*session).up),
 		},

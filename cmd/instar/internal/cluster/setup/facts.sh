@@ -13,6 +13,15 @@ echo "version $(instard version 2>/dev/null | cut -d ' ' -f 2)"
 echo "service $(systemctl is-active instard 2>/dev/null)"
 echo "dpkg $(dpkg-query -W -f '${db:Status-Status}' instar 2>/dev/null)"
 
+lacks=
+want() { PATH=$PATH:/usr/sbin:/sbin command -v "$1" >/dev/null || lacks="$lacks ${2:-$1}"; } # PROGRAM [PACKAGE]
+want rsync
+want restic
+want keepalived
+want nft nftables
+if grep -q ' btrfs ' /proc/mounts; then want btrfs btrfs-progs; fi
+echo "lacks$lacks"
+
 if [ -e $config ]; then
   echo "config $(base64 -w 0 $config)"
   shipped=$(dpkg-query -W -f '${Conffiles}' instar 2>/dev/null || rpm -q --dump instar 2>/dev/null || true)

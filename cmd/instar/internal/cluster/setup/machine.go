@@ -36,6 +36,7 @@ type machine struct {
 	clock       time.Duration // how far it is ahead of this machine's
 	reachedAt   netip.Addr    // by ssh
 	addresses   []netip.Prefix
+	lacks       []string // the packages of programs that instar drives
 
 	version      string // of the program instard; empty: it is not installed
 	isIncomplete bool   // an installation has failed, or was interrupted
@@ -108,6 +109,7 @@ func parseFacts(out string) map[string]string {
 func (m *machine) readSystem(facts map[string]string) error {
 	m.hasSystemd, m.hasDocker, m.isEdited = facts["systemd"] != "", facts["docker"] != "", facts["edited"] != ""
 	m.version, m.isRunning = facts["version"], facts["service"] == "active"
+	m.lacks = strings.Fields(facts["lacks"])
 	m.isIncomplete = slices.Contains([]string{"half-installed", "unpacked", "half-configured"}, facts["dpkg"])
 	if words := strings.Fields(facts["connection"]); len(words) == 4 {
 		ip, _ := netip.ParseAddr(words[2]) // without one, the plan asks for -network

@@ -84,13 +84,17 @@ func (o *offer) check() error {
 const lockPatience = 15 * time.Minute
 
 func (s *session) install(ctx context.Context, m *machine) error {
-	return repeatWhileLocked(ctx, func() (string, error) { return s.installOnce(ctx, m) }, func() {
+	return s.whenUnlocked(ctx, m, func() (string, error) { return s.installOnce(ctx, m) })
+}
+
+func (s *session) whenUnlocked(ctx context.Context, m *machine, run func() (string, error)) error {
+	return repeatWhileLocked(ctx, run, func() {
 		s.Say("%s: another program has locked the package database; waiting up to %.0f minutes\n",
 			m.name, lockPatience.Minutes())
 	})
 }
 
-// repeatWhileLocked repeats a run of installScript. It calls announce before the first pause.
+// repeatWhileLocked repeats a run of installScript or programsScript. It calls announce before the first pause.
 func repeatWhileLocked(ctx context.Context, run func() (string, error), announce func()) error {
 	deadline, pause := time.Now().Add(lockPatience), retry.Backoff{First: time.Second, Most: 30 * time.Second}
 	announce = sync.OnceFunc(announce)

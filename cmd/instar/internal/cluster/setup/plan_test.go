@@ -197,3 +197,18 @@ func TestConfigIsReadAsByInstard(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanUpInstallsProgramsOnlyOnRequest(t *testing.T) {
+	for installs, want := range map[bool]string{false: "[] [restic] []", true: "[programs] [restic] []"} {
+		machines, status := arrange("member, member")
+		machines[0].lacks = []string{"restic"}
+
+		plan, err := (&upPlanner{status: status, installsPrograms: installs}).plan(machines)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprint(plan.Nodes[0].Steps, plan.Nodes[0].Lacks, plan.Nodes[1].Steps); got != want {
+			t.Errorf("with the flag %t: got %s, want %s", installs, got, want)
+		}
+	}
+}

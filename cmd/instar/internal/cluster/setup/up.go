@@ -44,7 +44,7 @@ func (s *session) planUp(ctx context.Context) (*upPlan, error) {
 	if err != nil {
 		return nil, err
 	}
-	planner := upPlanner{name: s.c.String("name")}
+	planner := upPlanner{name: s.c.String("name"), installsPrograms: s.c.Bool("install-programs")}
 	if err := core.CheckName("cluster", planner.name); err != nil && s.c.IsSet("name") {
 		return nil, ui.Usage("%v", err)
 	}
@@ -84,6 +84,7 @@ func (s *session) printUpPlan(plan *upPlan) {
 		if len(n.Steps) == 0 {
 			s.Say("    nothing to do\n")
 		}
+		s.printLacks(&n)
 	}
 }
 
@@ -91,6 +92,8 @@ func (n *nodePlan) describe(step step) string {
 	switch step {
 	case stepInstall:
 		return "install instar " + n.machine.offer.version
+	case stepPrograms:
+		return "install " + strings.Join(n.Lacks, ", ")
 	case stepConfigure:
 		return fmt.Sprintf("write %s, with the API on port %d", configFile, apiPort)
 	case stepCheck:
@@ -106,7 +109,7 @@ func (n *nodePlan) describe(step step) string {
 
 // form runs each step on all machines before the next one. So no daemon starts while a machine has a problem.
 func (s *session) form(ctx context.Context, plan *upPlan) (status *core.ClusterStatus, err error) {
-	for _, step := range []step{stepInstall, stepConfigure, stepCheck, stepStart, stepInit, stepJoin} {
+	for _, step := range []step{stepInstall, stepPrograms, stepConfigure, stepCheck, stepStart, stepInit, stepJoin} {
 		for _, n := range plan.Nodes {
 			if !slices.Contains(n.Steps, step) {
 				continue
@@ -139,6 +142,8 @@ func (s *session) runStep(ctx context.Context, plan *upPlan, n *nodePlan, step s
 	switch step {
 	case stepInstall:
 		return s.install(ctx, m)
+	case stepPrograms:
+		return s.installPrograms(ctx, m)
 	case stepConfigure:
 		script = remote.Script{
 			Title: "write " + configFile, Text: configureScript,

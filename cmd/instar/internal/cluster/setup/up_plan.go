@@ -22,6 +22,7 @@ type step string
 // The steps, in their order.
 const (
 	stepInstall   step = "install"
+	stepPrograms  step = "programs"
 	stepConfigure step = "configure"
 	stepCheck     step = "check"
 	stepStart     step = "start"
@@ -42,6 +43,7 @@ type nodePlan struct {
 	Address string    `json:"address"`
 	Role    core.Role `json:"role"`
 	Steps   []step    `json:"steps"`
+	Lacks   []string  `json:"lacks,omitempty"` // packages, before the steps
 
 	machine *machine
 }
@@ -51,6 +53,8 @@ type upPlanner struct {
 	name    string              // of the cluster; empty: any
 	network netip.Prefix        // invalid: the addresses of ssh
 	status  *core.ClusterStatus // nil: no member answers
+
+	installsPrograms bool
 
 	first  *machine
 	voters int // so far
@@ -106,7 +110,7 @@ func fixedClusterName(m *machine) string {
 }
 
 func (p *upPlanner) planNode(m *machine) (n nodePlan, err error) {
-	n = nodePlan{Node: m.name, SSH: m.destination, Role: core.RoleVoter, Steps: []step{}, machine: m}
+	n = nodePlan{Node: m.name, SSH: m.destination, Role: core.RoleVoter, Steps: []step{}, Lacks: m.lacks, machine: m}
 	if err := cmp.Or(p.checkSystem(m), p.checkMembership(m)); err != nil {
 		return n, err
 	}
@@ -119,6 +123,9 @@ func (p *upPlanner) planNode(m *machine) (n nodePlan, err error) {
 			return n, err
 		}
 		n.Steps = append(n.Steps, stepInstall)
+	}
+	if p.installsPrograms && len(m.lacks) > 0 {
+		n.Steps = append(n.Steps, stepPrograms)
 	}
 	if m.config.address == "" {
 		if m.isEdited {
