@@ -49,7 +49,7 @@ func serve(address, path string, shared bool) error {
 			mu.Lock()
 			defer mu.Unlock()
 			w.Header().Set("Process", strconv.Itoa(os.Getpid()))
-			if r.Method == http.MethodGet {
+			if r.Method != http.MethodPost {
 				http.ServeFile(w, r, path)
 				return
 			}

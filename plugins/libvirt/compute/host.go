@@ -181,6 +181,10 @@ func (t *target) health(ctx context.Context) sdk.Health {
 		attributes[sdk.Unmounted] = strings.Join(unmounted, " ")
 	}
 
+	if c := t.config; c.Bridge+c.Network == "" && !c.Address.IsLoopback() {
+		attributes[sdk.OpenAddress] = c.Address.String()
+	}
+
 	addUnsupported(attributes)
 	return sdk.Health{Healthy: true, Attributes: attributes, Capacity: h.capacity}
 }

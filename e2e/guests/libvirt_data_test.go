@@ -1,11 +1,10 @@
-package drivers
+package guests
 
 import (
 	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -107,10 +106,7 @@ func (g *guests) page() string {
 // addRow checks that the ledger has all rows so far, and adds one.
 func (g *guests) addRow(row string) {
 	g.T.Helper()
-	waittest.Until(g.T, "the ledger has the rows before: "+row, func() bool {
-		// The ledger stores an empty line for each request without a body that is not a GET.
-		return slices.Equal(strings.Fields(g.page()), strings.Fields(g.rows))
-	})
+	waittest.Until(g.T, "the ledger has the rows before: "+row, func() bool { return g.page() == g.rows })
 
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: g.Dial}}
 	response, err := client.Post("http://"+g.Hosts.Address(g.At+1)+":8080", "text/plain", strings.NewReader(row))
@@ -183,6 +179,7 @@ func TestLibvirtServiceWithData(t *testing.T) {
 	g.addRow("deployed")
 
 	g.Must("service", "scale", "db", "2")
+	g.await(`"healthy": 2`, "status", "-o", "json")
 	g.Must("service", "scale", "db", "1")
 	home, _ := g.AwaitCopies()
 	waittest.Until(t, "one guest is left", func() bool { return len(strings.Fields(g.running(home))) == 1 })
