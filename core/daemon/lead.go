@@ -24,7 +24,7 @@ func (d *Daemon) startArtifacts(context.Context) (err error) {
 	d.artifacts, err = artifacts.New(artifacts.Config{
 		Node: d.cfg.Node, DataDir: d.cfg.DataDir, State: d.state, Host: d.host, Mesh: d.mesh, Logger: d.log,
 		CheckVolumes: allowed.CheckDeclared, Uploads: received, ReadBackup: d.backupWorker().ReadImage,
-		Current: d.current,
+		Current: d.current, Volumes: allowed,
 	})
 	if err != nil {
 		return err

@@ -25,6 +25,9 @@ func checkDataKept(r state.Reader, p *proposal) error {
 		if err := checkNotRenamed(r, s); err != nil {
 			return err
 		}
+		if err := checkNotAdopted(r, s); err != nil {
+			return err
+		}
 		if p.kind != kindApply || s.action == core.ActionScale || slices.Contains(s.startWithout, core.WithoutAny) {
 			continue
 		}
@@ -102,6 +105,9 @@ func volumesWithData(r state.Reader, svc *core.Service, service string, next *co
 	}
 	first, tried := state.Revisions.Get(r, core.RevisionID(service, 1))
 	for _, vol := range state.Volumes.By(r, state.ByService, service) {
+		if vol.IsAdopting() && vol.Source == "" {
+			continue // its original has the data
+		}
 		if vol.Exists() && (!tried || vol.Created.Before(first.Created)) {
 			had = append(had, core.VolumeSpec{Name: vol.Name, Path: vol.Path, Source: vol.Source})
 		}
@@ -127,10 +133,11 @@ func compareVolume(r state.Reader, service string, had *core.VolumeSpec, next *c
 	id := had.ID(service)
 	moved := ""
 	for _, v := range next.Volumes {
-		if isSameData(had, &v) && (v.Path == had.Path || had.Path == "") {
+		isKept := isSameData(had, &v) || continuesSource(r, service, had, &v)
+		if isKept && (v.Path == had.Path || had.Path == "") {
 			return leftData{}, false
 		}
-		if isSameData(had, &v) {
+		if isKept {
 			moved = v.Path
 		}
 	}
@@ -143,7 +150,7 @@ func compareVolume(r state.Reader, service string, had *core.VolumeSpec, next *c
 	case had.Source != "":
 		return leftData{
 			core.WithoutSource + had.Source, fmt.Sprintf("the data in %s, the source of volume %s", had.Source, id),
-			fmt.Sprintf("keep the source, or stop the service with `instar service scale %s 0` and copy the data", service),
+			fmt.Sprintf("keep the source, or copy its data into a managed volume with adopt = %q", had.Source),
 		}, true
 	}
 	left := leftData{

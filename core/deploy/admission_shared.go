@@ -85,7 +85,9 @@ func (c *sharing) checkOwner(service string, v *core.VolumeSpec) error {
 	refused := func(why string) *core.Error {
 		return errSharing(service, "service %q cannot use the volume %s: %s", service, v.ID(service), why)
 	}
-	isUnshared := func(own core.VolumeSpec) bool { return own.Name == v.Name && !own.IsManagedShared() }
+	isUnshared := func(own core.VolumeSpec) bool {
+		return own.Name == v.Name && !own.IsManagedShared() && !continuesSource(c.r, service, &own, v)
+	}
 	ours, _, _ := copyOf(c.r, service)
 	theirs, _, _ := copyOf(c.r, v.From)
 	switch own, declared := c.specOf(v.From).Volume(v.Name); {
@@ -143,7 +145,7 @@ func (c *sharing) checkDeletes() error {
 			if slices.ContainsFunc(c.specOf(other).Volumes, isBorrowed) &&
 				!slices.Contains(state.Borrowers(c.r, other, state.AnyVolume), owner) {
 				return errSharing(owner, "service %q uses a volume of service %q", other, owner).
-					WithHint("delete service %q first, or apply it without that volume", other)
+					WithHint("%s", hintAtDeletion(c.r, c.p.deletes, other, "volume"))
 			}
 		}
 	}

@@ -76,6 +76,9 @@ func checkOverlaps(r state.Reader, p *proposal, user *planning.SourceUser, other
 // deleted, or declares the source no longer.
 func checkLeftSources(r state.Reader, p *proposal, user *planning.SourceUser) error {
 	for id, left := range state.Volumes.All(r) {
+		if left.Source == "" && left.Adopts != nil {
+			left.Source = left.Adopts.Source // the original has an earlier state of its data
+		}
 		if !left.Exists() || p.mayChange(left.Service) || !core.SourcesOverlap(left.Source, user.Volume.Source) {
 			continue
 		}

@@ -35,6 +35,7 @@ type Change struct {
 	warnings   map[string][]string // of the drivers about the artifacts, by service
 
 	addressWarnings map[string][]string // of the nodes, by address
+	found           []foundVolume       // data that services take over
 
 	origins        map[string]string                // of uploaded artifacts, by service
 	sentSignatures map[core.Digest][]core.Signature // that came with uploads
@@ -45,9 +46,9 @@ type Change struct {
 var (
 	stageComplete = stage{
 		authorize, normalise, checkNewAddresses, pinArtifacts, pinUploads, checkUsers, askDrivers, findSignatures,
-		sealValues,
+		findOutsideData, sealValues,
 	}
-	stagePlan  = stage{planDeclaredSecrets, planServices, checkExpected, planEnvironments}
+	stagePlan  = stage{planDeclaredSecrets, putFoundVolumes, planServices, checkExpected, markDropped, planEnvironments}
 	stageAdmit = stage{admitPlan}
 	stageWrite = stage{putAddresses, putSignatures, beginRollouts, putReaders, checkTxSize}
 )

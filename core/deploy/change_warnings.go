@@ -127,7 +127,9 @@ func volumesAt(r state.Reader, d *core.Declared) (lines []string) {
 		if trouble := state.VolumeView(r, vol).Trouble; trouble != "" {
 			line += ": " + trouble
 		}
-		if d.Spec.Volumes[i].Snapshot {
+		if vol.IsAdopting() && d.Spec.Volumes[i].Source == "" {
+			line += "; it adopts a copy of " + vol.Adopts.Source + ", which stays unchanged"
+		} else if d.Spec.Volumes[i].Snapshot {
 			line += "; a snapshot is taken before the new revision starts"
 		}
 		lines = append(lines, line)

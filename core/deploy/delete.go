@@ -2,7 +2,9 @@ package deploy
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
@@ -13,16 +15,27 @@ import (
 
 // Delete deletes a service with its instances and routes.
 func (e *Engine) Delete(ctx context.Context, meta core.Meta, service string) (core.Applied, error) {
-	if err := identity.CallerOf(ctx).CheckScope(service); err != nil {
-		return core.Applied{}, err
+	return e.DeleteAll(ctx, meta, []string{service})
+}
+
+// DeleteAll deletes all of some services, or none.
+func (e *Engine) DeleteAll(ctx context.Context, meta core.Meta, services []string) (core.Applied, error) {
+	services = slices.Compact(slices.Sorted(slices.Values(services)))
+	for _, service := range services {
+		if err := identity.CallerOf(ctx).CheckScope(service); err != nil {
+			return core.Applied{}, err
+		}
 	}
+
 	var warnings []string
 	receipt, err := e.Update(ctx, meta, func(tx *state.Tx) error {
-		if _, exists := state.Services.Get(tx, service); !exists {
-			return ErrNoService(service)
+		for _, service := range services {
+			if state.Services.Seq(tx, service) == 0 {
+				return ErrNoService(service)
+			}
 		}
-		warnings = EffectsOfDelete(tx, service)
-		return e.DeleteIn(ctx, tx, service)
+		warnings = EffectsOfDelete(tx, services...)
+		return e.DeleteIn(ctx, tx, services...)
 	})
 	return core.Applied{Receipt: receipt, Warnings: warnings}, err
 }
@@ -60,4 +73,49 @@ func leaveEnvironment(tx *state.Tx, service string) {
 			state.Environments.Put(tx, name, is)
 		}
 	}
+}
+
+// markDropped records which services the client will delete after the rollouts, so that others can take their
+// addresses. A service that the set declares is not dropped any more.
+func markDropped(ctx context.Context, a *attempt) error {
+	if a.Derived {
+		return nil
+	}
+
+	for _, service := range a.Set.Drops {
+		if err := identity.CallerOf(ctx).CheckScope(service); err != nil {
+			return err
+		}
+		if err := state.CheckLevel(a.r, "dropping a service", core.LevelKeeping); err != nil {
+			return err
+		}
+		setDropped(a.tx, service, true)
+	}
+	a.Prunes = slices.Concat(a.Prunes, a.Set.Drops)
+
+	for _, service := range a.declared {
+		setDropped(a.tx, service, false)
+	}
+	return nil
+}
+
+func setDropped(tx *state.Tx, service string, isDropped bool) {
+	if svc, exists := state.Services.Get(tx, service); exists && svc.Dropped != isDropped {
+		svc.Dropped = isDropped
+		state.Services.Put(tx, service, svc)
+	}
+}
+
+// hintAtDeletion says how to delete services on which another one depends. The hint names all that must go with them.
+func hintAtDeletion(r state.Reader, deletes []string, other, what string) string {
+	all := slices.Clone(deletes)
+	for i := 0; i < len(all); i++ { //nolint:intrange // the list grows
+		for _, user := range slices.Concat(planning.Callers(r, all[i]), state.Borrowers(r, all[i], state.AnyVolume)) {
+			if !slices.Contains(all, user) && !isDeleting(r, user) {
+				all = append(all, user)
+			}
+		}
+	}
+	return fmt.Sprintf("apply service %q without that %s, or delete them together: `instar service delete %s`",
+		other, what, strings.Join(all, " "))
 }

@@ -35,7 +35,8 @@ type Config struct {
 	State   *state.State
 	DataDir string // routes must not use files in it
 	Drivers Drivers
-	Uploads Uploads // nil: uploads are refused
+	Uploads Uploads    // nil: uploads are refused
+	Data    DataFinder // nil: no node is asked about sources and originals
 	Secrets Sealer
 	Now     func() time.Time
 	// CheckAddress is needed only on members of a cluster.
@@ -48,6 +49,7 @@ type Engine struct {
 	dataDir   string
 	drivers   Drivers
 	uploads   Uploads
+	data      DataFinder
 	sealer    Sealer
 	now       func() time.Time
 	schemas   spec.Schemas
@@ -61,7 +63,7 @@ type Engine struct {
 func New(config Config) *Engine {
 	return &Engine{
 		state: config.State, dataDir: config.DataDir, drivers: config.Drivers, sealer: config.Secrets, now: config.Now,
-		uploads: config.Uploads,
+		uploads: config.Uploads, data: config.Data,
 		schemas: published{config.State}, rules: rules, checkAddress: config.CheckAddress,
 	}
 }

@@ -46,6 +46,7 @@ func checkSet(set core.Set) []fault {
 		s.scale(d)
 		s.patch(d)
 		s.startWithout(d)
+		s.adoptions(d)
 		s.single(d)
 	}
 	c.routes()

@@ -69,7 +69,7 @@ func (e *evaluation) service(block *hcl.Block) {
 	}
 	d.Spec.Grace = s.duration("grace", defaultGrace, false)
 	s.instances()
-	s.volumes()
+	s.volumes(&d)
 	d.StartWithout = s.texts("start_without")
 	s.readPorts() // first: others refer to them
 	s.artifact()

@@ -38,7 +38,7 @@ func NormaliseSet(set core.Set) core.Set {
 		Services: sorted(set.Services, func(a, b core.Declared) int { return strings.Compare(a.Name, b.Name) }),
 		Configs:  sorted(set.Configs, func(a, b core.Config) int { return strings.Compare(a.Name, b.Name) }),
 		Secrets:  normalSecrets(set.Secrets), Environments: normalEnvironments(set.Environments),
-		Addresses: normalAddresses(set.Addresses),
+		Addresses: normalAddresses(set.Addresses), Drops: set.Drops,
 	}
 	for i := range out.Services {
 		Normalise(&out.Services[i])

@@ -16,6 +16,7 @@ var volumeSchema = &hcl.BodySchema{
 	Attributes: []hcl.AttributeSchema{
 		{Name: "path", Required: true},
 		{Name: "source"},
+		{Name: "adopt"},
 		{Name: "from"},
 		{Name: "read_only"},
 		{Name: "shared"},
@@ -35,9 +36,13 @@ var engineVolume = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}$`)
 const maxKeptSnapshots = 1000
 
 // volumes reads the volume blocks. A service with a volume that is not shared must run once.
-func (s *serviceDecoder) volumes() {
+func (s *serviceDecoder) volumes(d *core.Declared) {
+	adopt := map[string]string{}
 	s.each("volume", func(name string, block *hcl.Block) {
 		f := s.read(block, volumeSchema, s.at("volume", name)...)
+		if original := f.text("adopt", ""); original != "" {
+			adopt[name], d.Adopt = original, adopt
+		}
 		from := f.text("from", "")
 		s.spec.Volumes = append(s.spec.Volumes, core.VolumeSpec{
 			Name: name, Path: f.text("path", ""), Source: f.text("source", ""), ReadOnly: f.flag("read_only"),

@@ -18,8 +18,12 @@ func SourceOf(r Reader, service string) string {
 	return ""
 }
 
-// AwaitsPrune reports whether a source no longer declares a service, and deletes it as soon as it can.
+// AwaitsPrune reports whether a source or a client no longer declares a service, and deletes it as soon as it can.
 func AwaitsPrune(r Reader, service string) bool {
+	if svc, _ := Services.Get(r, service); svc.Dropped {
+		return true
+	}
+
 	for name, status := range SourceStates.All(r) {
 		if source, _ := Sources.Get(r, name); source.Spec.Prune && slices.Contains(status.Undeclared, service) {
 			return SourceOf(r, service) == ""

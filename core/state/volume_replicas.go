@@ -31,7 +31,8 @@ var derivedReplicated = Derive(func(r Reader) map[string]Replicated {
 	for _, vol := range Volumes.All(r) {
 		_, isKnown := groups[vol.Service]
 		declared, _ := ServingSpec(r, vol.Service).Volume(vol.Name)
-		if isKnown || !vol.Exists() || declared.Copies < 2 {
+		hasData := vol.Exists() && !vol.IsAdopting()
+		if isKnown || !hasData || declared.Copies < 2 {
 			continue
 		}
 		g := Replicated{Service: vol.Service, Node: vol.Node, Replication: declared.Replication()}

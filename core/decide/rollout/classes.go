@@ -68,7 +68,8 @@ func (p *planner) classifyInstances() {
 }
 
 func (p *planner) classOf(inst *Instance) class {
-	late := inst.Begun().Add(progressTimeout(p.v.spec(inst.Revision)))
+	allowed := progressTimeout(p.v.spec(inst.Revision))
+	late := p.afterAdoption(inst, inst.Begun().Add(allowed), allowed)
 	_, listed := p.listed[inst.ID]
 	node := p.v.node(&inst.Instance)
 	served := inst.Status.Verified || inst.Left != 0 || listed ||

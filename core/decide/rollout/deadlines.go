@@ -42,7 +42,7 @@ func (p *planner) deadline(r *core.Rollout) time.Time {
 	if r.Recreate && r.Deadline.IsZero() {
 		return p.now.Add(p.recreateTimeout(r)) // the old revision has not ended yet
 	}
-	late, progress := r.Deadline.Add(p.taskTime(r)), progressTimeout(p.v.spec(r.To))
+	late, progress := p.afterAdoptions(r, r.Deadline.Add(p.taskTime(r))), progressTimeout(p.v.spec(r.To))
 	if !r.Current().Replace {
 		return late
 	}

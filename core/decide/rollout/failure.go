@@ -294,6 +294,9 @@ func (p *planner) instanceFailure(i int) *core.Failure {
 // failureDetail returns a known failure of a revision after a semicolon, to be added to a message; empty if there is
 // none.
 func (p *planner) failureDetail(revision int) string {
+	if copying := p.adoptionDetail(revision); copying != "" {
+		return copying
+	}
 	if f := p.groupFailure(revision); f != nil {
 		return "; " + f.Message
 	}

@@ -102,7 +102,7 @@ func (p *planner) newSnapshot(r *core.Rollout) *core.VolumeSnapshot {
 		if s.Node == "" {
 			s.Node = vol.Node
 		}
-		if vol.Node == s.Node && vol.Source == "" {
+		if vol.Node == s.Node && vol.Source == "" && !vol.IsAdopting() {
 			s.Volumes = append(s.Volumes, core.VolumeCopy{Name: vol.Name, Number: vol.Number})
 		}
 	}

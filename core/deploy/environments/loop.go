@@ -23,7 +23,7 @@ func Loop(engine *deploy.Engine) loop.Loop {
 	return loop.Loop{
 		Name:    "environments",
 		Watches: state.Kinds(),
-		Writes:  planning.Writes(core.KindEnvironment, core.KindSecret, core.KindVolume, core.KindVolumeStatus),
+		Writes:  planning.Writes(core.KindEnvironment, core.KindSecret, core.KindVolumeStatus),
 		Every:   checkEvery,
 		Retry:   retry.Backoff{First: 200 * time.Millisecond, Most: checkEvery},
 		Start:   func(term *loop.Term) loop.Reconciler { return &controller{Term: term, engine: engine} },

@@ -59,9 +59,17 @@ func putVolume(tx *state.Tx, service, node string, declared *core.VolumeSpec, no
 		vol = core.Volume{
 			Format: core.Format, Service: declared.Owner(service), Name: declared.Name, Node: node,
 			Number: vol.Removed + 1, Removed: vol.Removed, Created: now.UTC().Round(0),
+			Adopts: state.PastAdoption(&vol),
 		}
 	}
-	if declared.From == "" {
+
+	_, isReplaced := state.SuccessorOf(tx, service, declared)
+	switch {
+	case vol.IsAdopting() && declared.Source == "": // a former source stays until finishAdoptions
+		tried := *vol.Adopts
+		tried.Tried = true
+		vol.Adopts = &tried
+	case declared.From == "" && !isReplaced:
 		vol.Source, vol.Path = declared.Source, declared.Path
 	}
 	state.Volumes.Put(tx, vol.ID(), vol)

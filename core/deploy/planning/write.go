@@ -17,7 +17,7 @@ const MaxBytes = core.MaxTxnBytes - 1<<20
 func Writes(more ...core.Kind) []core.Kind {
 	return append([]core.Kind{
 		core.KindService, core.KindRollout, core.KindRoute, core.KindRouteStatus, core.KindInstance,
-		core.KindInstanceStatus, core.KindTaskRun, core.KindVolumeSnapshot,
+		core.KindInstanceStatus, core.KindTaskRun, core.KindVolume, core.KindVolumeSnapshot,
 		// These go with a deleted service.
 		core.KindRevision, core.KindConfig, core.KindSignatures, core.KindCheck, core.KindTask, core.KindScaling,
 		core.KindDecision, core.KindPatching, core.KindVolumeRestore,
@@ -59,6 +59,7 @@ func (w *Writer) Write(tx *state.Tx, view *rollout.View, d *rollout.Decision) {
 	if d.Rollout != nil {
 		state.Rollouts.Put(tx, d.Rollout.ID(), *d.Rollout)
 	}
+	finishAdoptions(tx, view, d, w.Now)
 	for i := range d.Routes {
 		state.Routes.Put(tx, d.Routes[i].Name, d.Routes[i])
 	}
@@ -124,6 +125,9 @@ func changesInstances(view *rollout.View, d *rollout.Decision) bool {
 // those. It returns the id of the rollout that the change begins or ends.
 func (w *Writer) Advance(tx *state.Tx, view rollout.View, change rollout.Change) []string {
 	w.writeChange(tx, &view, &change)
+	if change.Begun != nil {
+		renewAdoptions(tx, &view, change.Begun)
+	}
 	view = view.With(change)
 	view.Awaits = awaitedAfter(&view, &change)
 	view.Handover = readHandover(tx, &view) // for the revision that the change adds

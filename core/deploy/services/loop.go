@@ -27,7 +27,7 @@ func Loops(budget int) []loop.Loop {
 	return []loop.Loop{{
 		Name:    "services",
 		Watches: state.Kinds(),
-		Writes:  planning.Writes(core.KindVolume, core.KindVerdict),
+		Writes:  planning.Writes(core.KindVerdict),
 		Every:   resyncEvery,
 		Retry:   retry.Backoff{First: 100 * time.Millisecond, Most: resyncEvery},
 		Start:   func(term *loop.Term) loop.Reconciler { return newController(term, budget) },

@@ -86,6 +86,7 @@ func (f *Feature) RenameVolume(ctx context.Context, meta core.Meta, id, to strin
 		state.Volumes.Put(tx, to, core.Volume{
 			Format: core.Format, Service: service, Name: name, Node: old.Node, Path: old.Path, Created: old.Created,
 			Number: before.Removed + 1, Removed: before.Removed, Former: &core.VolumeHistory{Names: former},
+			Adopts: state.EndedAdoption(&old),
 		})
 		old.Removed, old.RenamedTo, old.Former = old.Number, to, nil
 		state.Volumes.Put(tx, id, old)
@@ -109,6 +110,9 @@ func checkRename(r state.Reader, id string, old, target *core.Volume) error {
 	case old.Source != "":
 		return core.Errorf(core.CodeUnsupported, "volume %s has the source %s, which instar does not move", id, old.Source).
 			WithObject(core.KindVolume, id).WithHint("declare the same source in the new volume")
+	case old.IsAdopting():
+		return core.Errorf(core.CodeConflict, "volume %s has not served yet, so its data is still in %s", id, old.Adopts.Source).
+			WithObject(core.KindVolume, id).WithHint("declare the same adopt in the new volume")
 	case old.Arrives != "" && state.WhyUnavailable(r, old.Node, core.NodeUnreachable) != "":
 		return core.Errorf(core.CodeConflict, "volume %s has moved to node %s, which does not answer", id, old.Node).
 			WithObject(core.KindVolume, id).WithHint("try again when the node is ready")

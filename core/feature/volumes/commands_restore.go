@@ -101,7 +101,7 @@ func (f *Feature) restoreTo(
 		case !vol.Exists(): // it was removed, and is created again
 			vol = core.Volume{
 				Format: core.Format, Service: from.Service, Name: c.Name, Node: restore.Node, Number: vol.Removed + 1,
-				Removed: vol.Removed, Created: now,
+				Removed: vol.Removed, Created: now, Adopts: state.EndedAdoption(&vol),
 			}
 			vol.Restored = true
 			state.Volumes.Put(tx, vol.ID(), vol)
@@ -117,6 +117,10 @@ func (f *Feature) restoreTo(
 		case vol.Source != "":
 			return refused("volume %s is the directory %s of node %s now, which instar does not change",
 				vol.ID(), vol.Source, vol.Node)
+		case vol.IsAdopting(): // the next rollout must not replace the restored data with the original
+			vol.Adopts = state.EndedAdoption(&vol)
+			state.Volumes.Put(tx, vol.ID(), vol)
+			fallthrough
 		default:
 			replaced = append(replaced, vol)
 		}

@@ -289,7 +289,7 @@ func (s *step) recreateAddedVolumes(m *core.VolumeMove, service string) {
 	for _, name := range volumesOn(s.tx, []string{service}, m.From) {
 		vol, _ := state.Volumes.Get(s.tx, name.ID())
 		isAdded := !vol.Created.Before(newest.Started) && !vol.Restored && vol.Former == nil
-		if isAdded && !m.Has(vol.ID()) {
+		if isAdded && !vol.BeginsAdopted() && !m.Has(vol.ID()) {
 			vol.Node, vol.Number, vol.Created = m.To, vol.Number+1, s.now
 			state.Volumes.Put(s.tx, vol.ID(), vol)
 		}

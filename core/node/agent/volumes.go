@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/node/volumes"
 	"github.com/instarhq/instar/core/platform/driverhost"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
@@ -23,6 +24,7 @@ type Volumes interface {
 	Sync(ctx context.Context, changed core.Kind)
 	Prepare(ctx context.Context, view *state.View, inst *core.Instance, declared []core.VolumeSpec) ([]sdk.Volume, error)
 	MakeSubvolumes(ctx context.Context, service string, declared []core.VolumeSpec, isUnused func() bool)
+	CopyOriginal(ctx context.Context, id string, by volumes.Adopter) error
 	AdoptVolumes() error
 	Problems() []core.VolumeProblem
 }

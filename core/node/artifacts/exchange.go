@@ -16,6 +16,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/node/uploads"
+	"github.com/instarhq/instar/core/node/volumes"
 	"github.com/instarhq/instar/core/platform/driverhost"
 	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/core/state"
@@ -39,6 +40,7 @@ type Config struct {
 	Current func(context.Context) error
 	// CheckVolumes refuses sources of volumes that this node does not allow for a service.
 	CheckVolumes func(service string, volumes []core.VolumeSpec) error
+	Volumes      volumes.Config // for FindData
 	// ReadBackup calls use with the export of an image, if a backup has one.
 	ReadBackup func(ctx context.Context, image core.Digest, use func(io.Reader) error) (found bool, err error)
 }

@@ -35,6 +35,7 @@ func (x *Exchange) serveOthers() {
 	x.Mesh.HandleFunc("POST "+versionsPath, x.forVoters(withDriver(x, listVersions)))
 	x.Mesh.HandleFunc("POST "+uploadPath, x.forVoters(x.pinUploadFor))
 	x.Mesh.HandleFunc("POST "+checkPath, x.forVoters(x.checkFor))
+	x.Mesh.HandleFunc("POST "+outsidePath, x.forVoters(x.findDataFor))
 }
 
 // forVoters allows only voters. A voter could commit any digest itself, but a worker must not make this node read a

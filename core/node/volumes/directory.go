@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/keep"
@@ -27,6 +26,10 @@ func (n *Node) Prepare(
 		v := &declared[i]
 		if inst.RunsBeside() && v.IsExclusive() {
 			continue
+		}
+		// After an automatic rollback, the old revision must not get the original, which lacks the newest writes.
+		if vol, isReplaced := state.SuccessorOf(view, inst.Service, v); isReplaced {
+			v = &core.VolumeSpec{Name: vol.Name, From: vol.Service, Path: v.Path, ReadOnly: v.ReadOnly, Shared: v.Shared}
 		}
 		managed := v.Source == ""
 		if move, _ := state.VolumeMoveOf(view, inst.Service); inst.Waits && managed && move.To == n.Name &&
@@ -66,9 +69,9 @@ func (n *Node) findSource(ctx context.Context, view *state.View, service string,
 	if err := root.Prepare(service, v.Name); err != nil {
 		return "", err
 	}
-	if restore, there := state.VolumeRestores.Get(view, service); there && !restore.State.Over() &&
-		slices.Contains(restore.Volumes, v.Name) {
-		// the restore creates the directory, and the instance waits for it
+	restore, _ := state.VolumeRestores.Get(view, service)
+	if restore.IsActive() && restore.Has(v.Name) || n.awaitsOriginal(&vol) {
+		// the restore or CopyOriginal creates the directory, and the instance waits for it
 		parent, err := filepath.EvalSymlinks(filepath.Dir(dir))
 		return filepath.Join(parent, filepath.Base(dir)), err
 	}

@@ -27,7 +27,11 @@ func (n *Node) checkVolumeData(ctx context.Context, view *state.View, vol *core.
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if !wasCreated && !vol.Restored && vol.Former == nil {
+	if n.awaitsOriginal(vol) {
+		return sdk.NotFound("it has not adopted %s yet; its first instance does that", vol.Adopts.Source)
+	}
+	beginsEmpty := !vol.Restored && vol.Former == nil && !vol.BeginsAdopted()
+	if !wasCreated && beginsEmpty {
 		if older, err := n.isOlderThanNode(ctx, view, vol); err != nil || !older {
 			return err
 		}

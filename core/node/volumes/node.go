@@ -13,6 +13,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/node/volumes/jobs"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/keyed"
 )
 
 // Config configures the volumes of services on this node.
@@ -56,8 +57,9 @@ type Node struct {
 	Logger    hclog.Logger
 
 	runner         *jobs.Runner
-	volumeSync     sync.Mutex // serialises removeVolumes and moveVolume
-	createSync     sync.Mutex // serialises createVolume
+	volumeSync     sync.Mutex  // serialises removeVolumes and moveVolume
+	createSync     sync.Mutex  // serialises createVolume
+	adopting       keyed.Mutex // by the id of a volume, while its original is copied
 	marks          marks
 	sourceSync     sync.Mutex                           // serialises the checks of the sources of volumes
 	sourceProblems atomic.Pointer[[]core.VolumeProblem] // nil: not checked yet

@@ -8,6 +8,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -21,36 +23,44 @@ const chunkSize = 16 << 20
 // copier copies one directory tree, with owners, modes, times, extended attributes, holes and links. It skips sockets,
 // because only the process that created a socket can use it.
 type copier struct {
-	from  *os.Root         // instances write here, so links must not lead outside of it
-	to    string           // only instar writes here
-	live  bool             // programs write during the copy, so files may disappear
-	links map[inode]string // copies of files with several hard links
-	sum   core.VolumeCopy
+	to      string        // only instar writes here
+	live    bool          // programs write during the copy, so files may disappear
+	helpers chan struct{} // has a slot for each further goroutine; nil: none
+	copied  *atomic.Int64 // bytes so far; may be nil
+
+	linkSync sync.Mutex
+	links    map[inode]string // copies of files with several hard links
+
+	files, bytes atomic.Int64
 }
 
 type inode struct{ dev, ino uint64 }
 
 // copyTree copies the directory from to the new directory to.
 func copyTree(ctx context.Context, from, to string, live bool) (core.VolumeCopy, error) {
-	root, err := os.OpenRoot(from)
+	return (&copier{to: to, live: live}).copyFrom(ctx, from)
+}
+
+func (c *copier) copyFrom(ctx context.Context, from string) (core.VolumeCopy, error) {
+	root, err := os.OpenRoot(from) // instances write here, so links must not lead outside of it
 	if err != nil {
 		return core.VolumeCopy{}, err
 	}
 	defer func() { _ = root.Close() }() // only read
 
-	ctx, stop := watchRoom(ctx, filepath.Dir(to))
+	ctx, stop := watchRoom(ctx, filepath.Dir(c.to))
 	defer stop()
-	c := &copier{from: root, to: to, live: live, links: map[inode]string{}}
-	err = c.copyEntry(ctx, ".")
-	return c.sum, err
+	c.links = map[inode]string{}
+	err = c.copyEntry(ctx, root, ".")
+	return core.VolumeCopy{Files: c.files.Load(), Bytes: c.bytes.Load()}, err
 }
 
-// copyEntry copies a file, a directory or another entry of the tree.
-func (c *copier) copyEntry(ctx context.Context, name string) error {
+// copyEntry copies a file, a directory or another entry of the tree. parent is the directory that has it.
+func (c *copier) copyEntry(ctx context.Context, parent *os.Root, name string) error {
 	if err := ctx.Err(); err != nil {
 		return context.Cause(ctx)
 	}
-	info, err := c.from.Lstat(name)
+	info, err := parent.Lstat(filepath.Base(name))
 	if err != nil {
 		return c.ignoreMissing(err)
 	}
@@ -61,11 +71,11 @@ func (c *copier) copyEntry(ctx context.Context, name string) error {
 	to := filepath.Join(c.to, name)
 	switch info.Mode().Type() {
 	case fs.ModeDir:
-		return c.copyDirectory(ctx, name, to, stat)
+		return c.copyDirectory(ctx, parent, name, to, stat)
 	case 0:
-		return c.copyFile(ctx, name, to, stat)
+		return c.copyFile(ctx, parent, name, to, stat)
 	case fs.ModeSymlink:
-		target, err := c.from.Readlink(name)
+		target, err := parent.Readlink(filepath.Base(name))
 		if err != nil {
 			return c.ignoreMissing(err)
 		}
@@ -79,7 +89,7 @@ func (c *copier) copyEntry(ctx context.Context, name string) error {
 			return err
 		}
 	}
-	c.sum.Files++
+	c.files.Add(1)
 	return copyMetadata(to, stat, nil)
 }
 
@@ -99,8 +109,14 @@ func (c *copier) ignoreMissing(err error) error {
 	return err
 }
 
-func (c *copier) copyDirectory(ctx context.Context, name, to string, stat *syscall.Stat_t) error {
-	dir, err := c.from.Open(name)
+func (c *copier) copyDirectory(ctx context.Context, parent *os.Root, name, to string, stat *syscall.Stat_t) error {
+	root, err := parent.OpenRoot(filepath.Base(name))
+	if err != nil {
+		return c.ignoreMissing(err)
+	}
+	defer func() { _ = root.Close() }() // only read
+
+	dir, err := root.Open(".")
 	if err != nil {
 		return c.ignoreMissing(err)
 	}
@@ -110,10 +126,8 @@ func (c *copier) copyDirectory(ctx context.Context, name, to string, stat *sysca
 	}
 	for {
 		names, err := dir.Readdirnames(1000)
-		for _, entry := range names {
-			if err := c.copyEntry(ctx, filepath.Join(name, entry)); err != nil {
-				return err
-			}
+		if err := c.copyEntries(ctx, root, name, names); err != nil {
+			return err
 		}
 		if errors.Is(err, io.EOF) {
 			return copyMetadata(to, stat, dir) // last, because new entries change the directory's times
@@ -124,13 +138,52 @@ func (c *copier) copyDirectory(ctx context.Context, name, to string, stat *sysca
 	}
 }
 
-func (c *copier) copyFile(ctx context.Context, name, to string, stat *syscall.Stat_t) error {
-	id := inode{stat.Dev, stat.Ino}
-	if first, linked := c.links[id]; linked {
-		c.sum.Files++
-		return os.Link(first, to)
+// copyEntries copies some entries of the directory dir. Helpers that are free take a part of them.
+func (c *copier) copyEntries(ctx context.Context, root *os.Root, dir string, names []string) error {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+
+	var taken atomic.Int64
+	copyNext := func() (hasMore bool) {
+		i := int(taken.Add(1)) - 1
+		if i >= len(names) {
+			return false
+		}
+		if err := c.copyEntry(ctx, root, filepath.Join(dir, names[i])); err != nil {
+			fail(err)
+		}
+		return ctx.Err() == nil
 	}
-	from, err := c.from.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK|unix.O_NOFOLLOW, 0)
+
+	var group sync.WaitGroup
+	for hasMore := len(names) > 0; hasMore; hasMore = copyNext() {
+		select {
+		case c.helpers <- struct{}{}:
+			group.Go(func() {
+				for hasMore := true; hasMore; {
+					hasMore = copyNext()
+				}
+				<-c.helpers
+			})
+		default:
+		}
+	}
+	group.Wait()
+	return context.Cause(ctx)
+}
+
+func (c *copier) copyFile(ctx context.Context, parent *os.Root, name, to string, stat *syscall.Stat_t) error {
+	id := inode{stat.Dev, stat.Ino}
+	if stat.Nlink > 1 {
+		c.linkSync.Lock()
+		defer c.linkSync.Unlock()
+		if first, linked := c.links[id]; linked {
+			c.files.Add(1)
+			return os.Link(first, to)
+		}
+	}
+
+	from, err := parent.OpenFile(filepath.Base(name), os.O_RDONLY|unix.O_NONBLOCK|unix.O_NOFOLLOW, 0)
 	if err != nil {
 		return c.ignoreMissing(err)
 	}
@@ -142,21 +195,27 @@ func (c *copier) copyFile(ctx context.Context, name, to string, stat *syscall.St
 	if err != nil {
 		return err
 	}
-	bytes, err := copyData(ctx, file, from)
+	bytes, err := copyCounted(ctx, file, from, c.copied)
 	if err := errors.Join(err, file.Close()); err != nil {
 		return fmt.Errorf("copy %s: %w", name, err)
 	}
 	if stat.Nlink > 1 {
 		c.links[id] = to
 	}
-	c.sum.Files++
-	c.sum.Bytes += bytes
+	c.files.Add(1)
+	c.bytes.Add(bytes)
 	return copyMetadata(to, stat, from)
 }
 
 // copyData copies the content of a file except its holes, and returns the number of bytes. Some file systems then share
 // the blocks.
 func copyData(ctx context.Context, to, from *os.File) (bytes int64, err error) {
+	return copyCounted(ctx, to, from, nil)
+}
+
+// copyCounted is copyData for a copy whose progress is shown. It hands each chunk to the disk at once, so that the
+// final sync is short. copied may be nil.
+func copyCounted(ctx context.Context, to, from *os.File, copied *atomic.Int64) (bytes int64, err error) {
 	info, err := from.Stat()
 	if err != nil {
 		return 0, err
@@ -180,6 +239,12 @@ func copyData(ctx context.Context, to, from *os.File) (bytes int64, err error) {
 			}
 			if n == 0 { // the file was truncated during the copy
 				return bytes, nil
+			}
+			if copied != nil {
+				copied.Add(n)
+			}
+			if copied != nil && n == chunkSize {
+				_ = unix.SyncFileRange(int(to.Fd()), at, n, unix.SYNC_FILE_RANGE_WRITE) // the final sync reports errors
 			}
 			at, bytes = at+n, bytes+n
 		}
@@ -245,6 +310,10 @@ func copyAttributes(to string, from *os.File) error {
 
 // forEachAttribute calls use with each extended attribute of a file.
 func forEachAttribute(from *os.File, use func(name string, value []byte) error) error {
+	if size, err := unix.Flistxattr(int(from.Fd()), nil); size == 0 && err == nil {
+		return nil // most files have none, and need no buffer
+	}
+
 	list := make([]byte, maxAttribute)
 	n, err := unix.Flistxattr(int(from.Fd()), list)
 	if errors.Is(err, unix.ENOTSUP) || n == 0 && err == nil {

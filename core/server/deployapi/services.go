@@ -18,6 +18,7 @@ type ServiceCommands interface {
 	SetMaintenance(ctx context.Context, meta core.Meta, service string, on bool) (core.Applied, error)
 	Retire(ctx context.Context, meta core.Meta, service string) (core.Applied, error)
 	Delete(ctx context.Context, meta core.Meta, service string) (core.Applied, error)
+	DeleteAll(ctx context.Context, meta core.Meta, services []string) (core.Applied, error)
 }
 
 // DataRestorer rolls a service back together with the data of its volumes.
@@ -91,6 +92,13 @@ type maintenancePageInput struct {
 type changeServiceInput struct {
 	route.WriteInput
 	route.ServiceInput
+}
+
+type deleteServicesInput struct {
+	route.WriteInput
+	Body struct {
+		Services []string `json:"services" minItems:"1" maxItems:"1000"`
+	}
 }
 
 // Routes returns the operations.
@@ -177,6 +185,13 @@ func (h Services) Routes() []route.Route {
 			Roles:   route.Deployers, Scope: route.PathService, Verb: core.VerbServiceDelete,
 		}, func(ctx context.Context, meta core.Meta, in *changeServiceInput) (core.Applied, error) {
 			return h.Commands.Delete(ctx, meta, in.Service)
+		}),
+		route.Write(route.Operation{
+			ID: "delete-services", Path: "POST /v1/delete-services",
+			Summary: "Drain and remove several services together",
+			Roles:   route.Deployers, Scope: route.InRequest, Verb: core.VerbServiceDelete,
+		}, func(ctx context.Context, meta core.Meta, in *deleteServicesInput) (core.Applied, error) {
+			return h.Commands.DeleteAll(ctx, meta, in.Body.Services)
 		}),
 	}
 }

@@ -26,6 +26,8 @@ func (h Views) Service(v *state.View, svc core.Service) core.ServiceView {
 	if rev, ok := state.Revisions.Get(v, core.RevisionID(svc.Name, max(svc.Active, svc.Revision))); ok {
 		out.Routes = rev.Spec.Routes
 	}
+	declared, _ := state.Revisions.Get(v, core.RevisionID(svc.Name, cmp.Or(svc.Revision, svc.Revisions)))
+	out.Project = declared.Spec.Project
 	serving := state.ServingOf(v, &svc)
 	out.Running, out.Healthy, out.Drifts = serving.Running, serving.Healthy, serving.Drifts
 	for _, inst := range serving.Unwell {
