@@ -258,5 +258,6 @@ func checkNotAdopted(r state.Reader, s *proposed) error {
 // continuesSource reports whether the managed volume next has, or gets, the data of the source in had.
 func continuesSource(r state.Reader, service string, had, next *core.VolumeSpec) bool {
 	vol, _ := state.Volumes.Get(r, next.ID(service))
-	return next.Source == "" && vol.Exists() && vol.HasOriginal(had.Source)
+	isManaged := vol.IsAdopting() || vol.Exists() && vol.Source == ""
+	return next.Source == "" && isManaged && vol.HasOriginal(had.Source)
 }

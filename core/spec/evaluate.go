@@ -166,11 +166,15 @@ func (e *evaluation) collect() []*hcl.Block {
 	var configs, rest []*hcl.Block
 	count := 0
 	for _, src := range e.sources.order {
+		if src.overlay != nil {
+			continue
+		}
 		file, diags := Parse(src.data, src.name)
 		e.add(diags)
 		if diags.HasErrors() {
 			continue // after a syntax error the rest of the file is unreliable
 		}
+		e.applyOverlays(file)
 		content, diags := file.Body.Content(rootSchema)
 		e.add(diags)
 		for _, block := range content.Blocks {

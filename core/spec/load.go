@@ -39,6 +39,8 @@ type source struct {
 	name string // as the user gave it; diagnostics show this name
 	dir  string
 	data []byte
+	// overlay is set if the file only changes the others.
+	overlay *OverlayOptions
 }
 
 // Load reads and parses files and directories as one set. From a directory it reads the *.hcl files, sorted by name,

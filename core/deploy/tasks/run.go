@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -182,8 +183,11 @@ func (s *step) follow(run *core.TaskRun, a *core.TaskAttempt) {
 		a.Running = status.Updated
 	}
 	since := a.Begun
-	if !a.Running.IsZero() {
+	switch {
+	case !a.Running.IsZero():
 		since = a.Running
+	case status.Adoption != nil && state.WhyUnavailable(s.tx, inst.Node, core.NodeDown) == "":
+		since = cmp.Or(status.Adoption.Ended, s.now) // the copy of its data does not count
 	}
 	switch end := since.Add(run.Timeout.Std()); {
 	case inst.Desired == core.DesiredDestroy:

@@ -60,39 +60,59 @@ func Evaluate(u *ui.UI, c *cli.Context, schemas spec.Schemas) (core.Set, error) 
 		return core.Set{}, err
 	}
 
-	// Parsing and evaluating cannot be cancelled, but a signal must end the client.
+	read, err := EvaluateWith(c, schemas, variables, func() (*spec.Sources, hcl.Diagnostics) { return spec.Load(paths) })
+	if err != nil {
+		return core.Set{}, err
+	}
+	return read.Set, read.Report(u, c)
+}
+
+// Evaluated is a set with the diagnostics about its files.
+type Evaluated struct {
+	Set         core.Set
+	Diagnostics hcl.Diagnostics
+	sources     *spec.Sources
+}
+
+// EvaluateWith evaluates the files that load returns, and prints nothing. Its only error is that of a signal.
+func EvaluateWith(
+	c *cli.Context, schemas spec.Schemas, variables map[string]string, load func() (*spec.Sources, hcl.Diagnostics),
+) (Evaluated, error) {
 	options := spec.Options{
 		Variables: variables, VarFiles: c.StringSlice("var-file"), Environ: os.Environ(), Schemas: schemas,
 	}
-	var (
-		sources     *spec.Sources
-		set         core.Set
-		diags, more hcl.Diagnostics
-	)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		sources, diags = spec.Load(paths)
-		if !diags.HasErrors() {
-			set, more = sources.Evaluate(options)
-		}
-	}()
-	select {
-	case <-done:
-	case <-c.Done():
-		return core.Set{}, c.Err()
-	}
 
-	diags = append(diags, more...)
-	if len(diags) > 0 {
-		if err := u.Diagnose(c, sources, diags); err != nil {
-			return set, err
+	// Parsing and evaluating cannot be cancelled, but a signal must end the client.
+	done := make(chan Evaluated, 1)
+	go func() {
+		var read Evaluated
+		read.sources, read.Diagnostics = load()
+		if !read.Diagnostics.HasErrors() {
+			set, more := read.sources.Evaluate(options)
+			read.Set, read.Diagnostics = set, read.Diagnostics.Extend(more)
+		}
+		done <- read
+	}()
+
+	select {
+	case read := <-done:
+		return read, nil
+	case <-c.Done():
+		return Evaluated{}, c.Err()
+	}
+}
+
+// Report prints the diagnostics, and fails if they have errors.
+func (e Evaluated) Report(u *ui.UI, c *cli.Context) error {
+	if len(e.Diagnostics) > 0 {
+		if err := u.Diagnose(c, e.sources, e.Diagnostics); err != nil {
+			return err
 		}
 	}
-	if diags.HasErrors() {
-		return set, ui.ErrReported
+	if e.Diagnostics.HasErrors() {
+		return ui.ErrReported
 	}
-	return set, nil
+	return nil
 }
 
 // Variables reads the flags -var.

@@ -3,6 +3,7 @@ package deploy
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/urfave/cli/v2"
 
@@ -17,16 +18,19 @@ import (
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
+func sourceFlags() []cli.Flag { return slices.Concat(declaration.Flags(), composeFlags()) }
+
 func (u commands) applyCommand() *cli.Command {
 	return &cli.Command{
 		Name: "apply", Usage: "declare services, and wait for their rollouts", ArgsUsage: "FILE|DIR…",
 		Description: "Shows the changes, asks for confirmation, and follows the rollouts until the new revisions " +
 			"serve. If a rollout fails,\n" +
 			"the exit code is 1 and the previous revision keeps serving.\n\n" +
-			"Example:\n  instar apply shop.hcl -var version=2",
-		Flags: append(declaration.Flags(), append(follow.RolloutFlags(),
+			"It also reads the files of Docker Compose, with compose.instar.hcl beside them.\n\n" +
+			"Example:\n  instar apply shop.hcl -var version=2\n  instar apply compose.yaml -prune",
+		Flags: append(sourceFlags(), append(follow.RolloutFlags(),
 			&cli.BoolFlag{Name: "yes", Aliases: []string{"y", "auto-approve"}, Usage: "do not ask"},
-			uploadFlag(), ui.ReasonFlag())...),
+			uploadFlag(), pruneFlag(), ui.ReasonFlag())...),
 		Action: connect.Action(u.apply),
 	}
 }
@@ -38,7 +42,7 @@ func (u commands) planCommand() *cli.Command {
 			"declaration has no count.\n" +
 			"-o markdown prints the plan, or its error, for a comment on a merge request.\n\nExample:\n" +
 			"  instar plan shop.hcl -var version=2",
-		Flags: append(declaration.Flags(), uploadFlag(), &cli.StringFlag{
+		Flags: append(sourceFlags(), uploadFlag(), pruneFlag(), &cli.StringFlag{
 			Name: "reason", Usage: "the reason that apply will have: policies may require one",
 		}), Action: connect.Action(u.plan),
 	}
@@ -49,7 +53,7 @@ func (u commands) validateCommand() *cli.Command {
 		Name: "validate", Usage: "check declarations without applying them", ArgsUsage: "FILE|DIR…",
 		Description: "Without a reachable daemon, it does not check the attributes of driver blocks, and says so.\n\n" +
 			"Example:\n  instar validate shop.hcl",
-		Flags: declaration.Flags(), Action: u.validate,
+		Flags: sourceFlags(), Action: u.validate,
 	}
 }
 
@@ -62,7 +66,17 @@ func (u commands) validate(c *cli.Context) error {
 		}
 		reached = err
 	}
-	set, err := declaration.Evaluate(u.UI, c, schemas)
+	project, err := u.findCompose(c)
+	if err != nil {
+		return err
+	}
+
+	var set core.Set
+	if project != nil {
+		set, err = project.validate(c, schemas)
+	} else {
+		set, err = declaration.Evaluate(u.UI, c, schemas)
+	}
 	if err != nil {
 		return err
 	}
@@ -77,7 +91,7 @@ func (u commands) validate(c *cli.Context) error {
 }
 
 func (u commands) plan(c *cli.Context, api *client.Client) error {
-	_, plan, err := u.planned(c, api, u.newUploader(api))
+	set, plan, err := u.planned(c, api, u.newUploader(api))
 	if err != nil {
 		return err
 	}
@@ -89,7 +103,7 @@ func (u commands) plan(c *cli.Context, api *client.Client) error {
 	if err := ui.RefusedPlan(&plan); err != nil {
 		return err
 	}
-	if plan.Changes() {
+	if plan.Changes() || len(set.Drops) > 0 {
 		return ui.ErrChanges
 	}
 	return nil
@@ -100,22 +114,48 @@ func (u commands) planned(c *cli.Context, api *client.Client, uploads *uploader)
 	if err != nil {
 		return core.Set{}, core.Plan{}, err
 	}
+	project, err := u.findCompose(c)
+	if err != nil {
+		return core.Set{}, core.Plan{}, err
+	}
+
+	if project != nil {
+		set, err := project.read(c, drivers, uploads)
+		if err != nil {
+			return set, core.Plan{}, err
+		}
+		set, plan, err := u.planSet(c, api, uploads, set)
+		project.explainRefusal(c, err)
+		project.addWarnings(c, &set, &plan)
+		return set, plan, err
+	}
+
 	set, err := declaration.Evaluate(u.UI, c, drivers)
-	if err == nil {
-		err = readSecrets(c.Context, &set)
-	}
-	if err == nil && c.Bool("upload") {
-		err = uploads.uploadAll(c.Context, &set)
-	}
 	if err != nil {
 		return set, core.Plan{}, err
 	}
+	return u.planSet(c, api, uploads, set)
+}
+
+// planSet gives a set its secrets and uploads, and returns it with its plan.
+func (u commands) planSet(
+	c *cli.Context, api *client.Client, uploads *uploader, set core.Set,
+) (core.Set, core.Plan, error) {
+	if err := readSecrets(c.Context, &set); err != nil {
+		return set, core.Plan{}, err
+	}
+	if c.Bool("upload") {
+		if err := uploads.uploadAll(c.Context, &set); err != nil {
+			return set, core.Plan{}, err
+		}
+	}
+
 	var plan core.Plan
 	send := func() (err error) {
 		plan, err = api.PlanFor(c.Context, c.String("reason"), set)
 		return err
 	}
-	err = uploads.request(c.Context, &set, false, send)
+	err := uploads.request(c.Context, &set, false, send)
 	if !core.IsConflict(err) {
 		return set, plan, err
 	}
@@ -131,6 +171,10 @@ func (u commands) planned(c *cli.Context, api *client.Client, uploads *uploader)
 }
 
 func (u commands) apply(c *cli.Context, api *client.Client) error {
+	if c.Bool("prune") && c.Bool("detach") {
+		return ui.Usage("-prune waits for the rollouts, so it cannot be used with -detach")
+	}
+
 	uploads := u.newUploader(api)
 	set, plan, err := u.planned(c, api, uploads)
 	if err != nil {
@@ -141,7 +185,8 @@ func (u commands) apply(c *cli.Context, api *client.Client) error {
 			return err
 		}
 	}
-	if plan.Changes() && ui.RefusedPlan(&plan) == nil { // otherwise the daemon refuses, and records that
+	hasChanges := plan.Changes() || len(set.Drops) > 0
+	if hasChanges && ui.RefusedPlan(&plan) == nil { // otherwise the daemon refuses, and records that
 		if err := u.Confirm(c, "Apply?"); err != nil {
 			return err
 		}
@@ -172,6 +217,9 @@ func (u commands) apply(c *cli.Context, api *client.Client) error {
 	err = follow.Applied(u.UI, c, api, applied, "applied", follow.AsPlanned(&plan))
 	u.reportUnwell(c, api, &plan)
 	if err != nil || c.Bool("detach") {
+		return err
+	}
+	if err := u.prune(c, api, &set); err != nil {
 		return err
 	}
 	return u.awaitHolders(c, api, &plan)

@@ -14,7 +14,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
-	"github.com/instarhq/instar/cmd/instar/internal/declaration"
 	"github.com/instarhq/instar/cmd/instar/internal/deploy/compose"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/core"
@@ -30,18 +29,16 @@ func (u commands) importCommand() *cli.Command {
 			Name: "compose", Usage: "write a declaration from files of Docker Compose", ArgsUsage: "[FILE...|FOLDER]",
 			Description: "Writes PROJECT.hcl, validates it, and names each key that it has not converted. Later files " +
 				"override earlier ones. For a folder, it reads the compose file with its override. Variables come from " +
-				".env and -var, not from the shell. Never overwrites a file, and needs a daemon only for -set-secrets.\n\n" +
+				".env and -var, not from the shell. Never overwrites a file, and needs a daemon only for -set-secrets.\n" +
+				"To keep the compose files as the source, use instar apply compose.yaml instead.\n\n" +
 				"Examples:\n  instar import compose -out deploy\n" +
 				"  instar import compose compose.yaml compose.prod.yaml -out deploy -keep-volumes -set-secrets",
-			Flags: []cli.Flag{
+			Flags: append(composeFlags(),
 				&cli.StringFlag{Name: "out", Usage: "write the declaration into `DIR`", Value: "."},
-				&cli.StringFlag{Name: "name", Usage: "the `NAME` of the project (default: as in Compose)"},
-				&cli.StringSliceFlag{Name: "profile", Usage: "also import the services of `PROFILE` (may be repeated)"},
-				&cli.StringSliceFlag{Name: "env-file", Usage: "read `FILE` instead of .env (may be repeated)"},
 				&cli.StringSliceFlag{Name: "var", Usage: "set a variable of the files: -var TAG=2 (may be repeated)"},
 				&cli.BoolFlag{Name: "keep-volumes", Usage: "use the engine's volumes, with the data that Compose has left"},
 				&cli.BoolFlag{Name: "set-secrets", Usage: "store the passwords of the files in secrets that have no value yet"},
-			},
+			),
 			Action: u.importCompose,
 		}},
 	}
@@ -55,23 +52,23 @@ type imported struct {
 }
 
 func (u commands) importCompose(c *cli.Context) error {
-	variables, err := declaration.Variables(c)
+	o, err := composeOptions(c)
 	if err != nil {
 		return err
 	}
-	files, folder := c.Args().Slice(), cmp.Or(c.Args().First(), ".")
-	info, err := os.Stat(folder)
-	if err == nil && info.IsDir() && len(files) <= 1 {
-		files = compose.Find(folder)
+	o.Out, o.KeepVolumes = c.String("out"), c.Bool("keep-volumes")
+
+	folder := cmp.Or(c.Args().First(), ".")
+	if info, err := os.Stat(folder); err == nil && info.IsDir() && c.NArg() <= 1 {
+		if err := o.FindIn(folder, ""); err != nil {
+			return ui.Failed("%v", err)
+		}
 	}
-	if len(files) == 0 {
+	if len(o.Files) == 0 {
 		return ui.Failed("%s has no compose.yaml or docker-compose.yml", folder).WithHint("instar import compose FILE")
 	}
 	var r imported
-	r.Result, err = compose.Import(c.Context, compose.Options{
-		Files: files, Out: c.String("out"), Name: c.String("name"), Profiles: c.StringSlice("profile"),
-		EnvFiles: c.StringSlice("env-file"), Variables: variables, KeepVolumes: c.Bool("keep-volumes"),
-	})
+	r.Result, err = compose.Import(c.Context, o)
 	if err != nil {
 		return ui.Failed("%v", err)
 	}
@@ -93,7 +90,7 @@ func (u commands) importCompose(c *cli.Context) error {
 			return err
 		}
 	}
-	return u.Show(c, r, func() error { return u.printImported(r) })
+	return u.Show(c, r, func() error { return u.printImported(r, c.Bool("all-notes")) })
 }
 
 // writeImported accepts a file that has the same content, so that the command can be repeated with -set-secrets.
@@ -108,7 +105,8 @@ func writeImported(r *compose.Result) error {
 	}
 	f, err := os.OpenFile(r.File, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if errors.Is(err, fs.ErrExist) {
-		return ui.Failed("%s already exists", r.File).WithHint("remove it, or choose another folder with -out")
+		return ui.Failed("%s already exists", r.File).
+			WithHint("remove it, or choose another folder with -out. To follow new versions: instar apply compose.yaml")
 	}
 	if err != nil {
 		return err
@@ -142,9 +140,9 @@ func (r *imported) setSecrets(c *cli.Context, api *client.Client) error {
 	return nil
 }
 
-func (u commands) printImported(r imported) error {
-	for _, n := range r.Notes {
-		u.Say("%s\n", n)
+func (u commands) printImported(r imported, allNotes bool) error {
+	for _, line := range r.NoteLines(allNotes) {
+		u.Say("%s\n", line)
 	}
 	u.SayDone("%s declares %s, with %s\n", r.File, english.Count(len(r.Services), "service"),
 		english.Count(len(r.Notes), "note"))
@@ -165,10 +163,12 @@ func (u commands) printImported(r imported) error {
 			u.Say("next:  %s   # the files have no value for %q\n", command, s.Origin)
 		}
 	}
-	command := "instar apply " + r.File
+	arguments := r.File
 	for _, name := range slices.Sorted(maps.Keys(r.Required)) {
-		command += " -var " + name + "=VALUE"
+		arguments += " -var " + name + "=VALUE"
 	}
-	u.Say("next:  %s\n", command)
+	u.Say("next:  instar plan %s   # it names each VOLUME of the images that needs a volume block\n", arguments)
+	u.Say("next:  docker compose down   # if the project runs; without -v\n")
+	u.Say("next:  instar apply %s\n", arguments)
 	return nil
 }

@@ -44,8 +44,8 @@ func (u commands) init(c *cli.Context) error {
 	programs, err := project.Detect(path)
 	composeFiles := compose.Find(path)
 	if err != nil && composeFiles != nil {
-		return ui.Failed("%s is a file of Docker Compose, which instar can import", composeFiles[0]).
-			WithHint("instar import compose %s -out deploy", path)
+		return ui.Failed("%s is a file of Docker Compose, which needs no declaration", composeFiles[0]).
+			WithHint("instar apply %s; or, to convert it: instar import compose %s -out deploy", composeFiles[0], path)
 	}
 	if err != nil {
 		return err

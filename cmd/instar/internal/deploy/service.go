@@ -54,12 +54,13 @@ func (u commands) serviceCommand() *cli.Command {
 				Action: connect.Action(u.serviceScale),
 			},
 			{
-				Name: "delete", Usage: "delete a service", ArgsUsage: "SERVICE",
+				Name: "delete", Usage: "delete services", ArgsUsage: "SERVICE…",
 				Description: "Removes its routes first, then stops its instances. The audit log keeps its history. An " +
 					"apply of a service with the same name waits until the deletion is complete.\n\n" +
-					"Example:\n  instar service delete shop -wait",
-				Flags:  append(follow.WaitFlags("nothing is left of it"), reason, ui.YesFlag()),
-				Action: connect.OneArgument("service", u.serviceDelete),
+					"Example:\n  instar service delete shop -wait\n  instar service delete -project shop -wait",
+				Flags: append(follow.WaitFlags("nothing is left of it"), reason, ui.YesFlag(),
+					&cli.StringFlag{Name: "project", Usage: "delete all services of the project `NAME`"}),
+				Action: u.deleteServices,
 			},
 			u.restartCommand(reason),
 			{

@@ -44,6 +44,9 @@ func (u commands) newUploader(api *client.Client) *uploader {
 func (u *uploader) uploadAll(ctx context.Context, set *core.Set) error {
 	for i := range set.Services {
 		d := &set.Services[i]
+		if d.Upload != nil {
+			continue
+		}
 		source, err := findSource(ctx, &d.Spec)
 		if err != nil {
 			u.SayErr("%s is not uploaded: %s\n", table.Clean(d.Spec.Artifact.Source), table.Clean(err.Error()))

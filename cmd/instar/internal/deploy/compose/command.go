@@ -40,7 +40,7 @@ func (c *converter) program(s *service) (entrypoint, command []string) {
 	if entrypoint != nil && strings.Join(entrypoint, "") == "" { // it removes that of the image
 		entrypoint, command = command, nil
 		if len(entrypoint) == 0 {
-			c.note(s.key("entrypoint"), "not converted: set entrypoint to the program of the image")
+			c.noteBroken(s.key("entrypoint"), "not converted: set entrypoint to the program of the image")
 		}
 	}
 	all := c.moveSecrets(s, s.key("command"), slices.Concat(entrypoint, command))
@@ -62,7 +62,7 @@ func (c *converter) program(s *service) (entrypoint, command []string) {
 				v.block.flag("sensitive", true)
 				c.result.Required[v.name] = "example"
 			})
-			c.note(s.key("command"), "arguments cannot have secrets, so %s is the variable %s, which every user of "+
+			c.noteBroken(s.key("command"), "arguments cannot have secrets, so %s is the variable %s, which every user of "+
 				"the cluster can read. If the program can, give it a secret in env instead", ref.name, v.name)
 			return c.marker(reference{name: id, presence: required})
 		})

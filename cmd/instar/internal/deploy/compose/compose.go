@@ -8,13 +8,14 @@ package compose
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/hashicorp/hcl/v2/hclwrite"
+
+	"github.com/instarhq/instar/core"
 )
 
 // Options say what to import.
@@ -26,6 +27,12 @@ type Options struct {
 	EnvFiles    []string          // instead of .env
 	Variables   map[string]string // they override EnvFiles
 	KeepVolumes bool              // use the engine's volumes with their data
+	NodeDir     string            // the directory of the project on the node; default: that of the files
+
+	// IsSource: the files are converted for each apply, and no user edits the declaration.
+	IsSource bool
+	Existing map[string]core.Spec  // what the cluster has, by service
+	Images   map[string]core.Image // by service
 }
 
 // Result is a declaration, and what its user must know.
@@ -39,20 +46,12 @@ type Result struct {
 	Required map[string]string `json:"required_variables,omitempty"`
 	// NodeConfig has the blocks that the configuration of the nodes needs.
 	NodeConfig string `json:"node_config,omitempty"`
-}
 
-// Note tells about a key that is not converted, or that works in another way. It never has a password.
-type Note struct {
-	File string `json:"file"`
-	Line int    `json:"line"`
-	Key  string `json:"key"`
-	Text string `json:"text"`
+	Project  string   `json:"project"`
+	Inactive []string `json:"-"` // the services of other profiles
+	EnvFiles []string `json:"-"` // that were read
 
-	service string
-}
-
-func (n Note) String() string {
-	return oneLine(fmt.Sprintf("%s:%d: %s: %s", n.File, n.Line, n.Key, n.Text))
+	variables []string // that the files use
 }
 
 // converter is the state of one import.
@@ -78,14 +77,15 @@ type converter struct {
 // service is a service of the compose file.
 type service struct {
 	types.ServiceConfig
-	name      string            // in instar
-	env       map[string]string // marked
-	isOneShot bool
-	isSingle  bool
-	hasData   bool       // it writes to a volume
-	tasks     []*service // one-shot services that have become its tasks
-	ports     []*port    // the best known is first
-	mentions  []string   // the host names in its texts
+	name       string            // in instar
+	env        map[string]string // marked
+	isOneShot  bool
+	isSingle   bool
+	hasData    bool       // it writes to a volume
+	tasks      []*service // one-shot services that have become its tasks
+	ports      []*port    // the best known is first
+	imagePorts []int      // of EXPOSE, without those in ports
+	mentions   []string   // the host names in its texts
 
 	coolifyRoutes []coolifyRoute
 	routers       []*router // of Traefik
@@ -94,6 +94,12 @@ type service struct {
 }
 
 func (s *service) key(more ...string) key { return key{"services", s.Name}.with(more...) }
+
+func (s *service) isGlobal() bool {
+	return s.Deploy.Mode == "global" && !s.isOneShot && s.GetScale() > 0
+}
+
+func (s *service) hasReplicas() bool { return s.GetScale() > 1 || s.isGlobal() }
 
 // Import converts compose files. It writes nothing.
 func Import(ctx context.Context, o Options) (*Result, error) {
@@ -108,6 +114,7 @@ func Import(ctx context.Context, o Options) (*Result, error) {
 		secretNames: namespace{}, configNames: namespace{}, routeNames: namespace{},
 	}
 	c.result = Result{File: filepath.Join(o.Out, c.prefix+".hcl"), Required: map[string]string{}}
+	c.result.Project, c.result.EnvFiles = c.prefix, in.EnvFiles
 	err = c.readServices()
 	if err != nil {
 		return nil, err
@@ -116,6 +123,9 @@ func Import(ctx context.Context, o Options) (*Result, error) {
 	c.findPasswords()
 	c.readTraefik()
 	c.findTasks()
+	for _, s := range c.services {
+		c.addImageVolumes(s)
+	}
 	c.findVolumes()
 	c.findPorts()
 	for _, s := range c.services {
@@ -132,7 +142,7 @@ func Import(ctx context.Context, o Options) (*Result, error) {
 func (c *converter) readServices() error {
 	var names []string
 	for _, e := range c.positions.entries {
-		if e.key.matches("services.*") {
+		if e.key.matches("services.*") && !c.IsSource { // another order must cause no rollout
 			names = append(names, e.key[1])
 		}
 	}
@@ -179,22 +189,6 @@ func (c *converter) remove(s *service) {
 	}
 }
 
-func (c *converter) note(k key, format string, args ...any) {
-	e := c.positions.find(k)
-	e.key = k
-	c.noteAt(e, format, args...)
-}
-
-func (c *converter) noteAt(e entry, format string, args ...any) {
-	n := Note{File: e.file, Line: e.line, Key: e.key.String(), Text: fmt.Sprintf(format, args...)}
-	if len(e.key) > 1 && e.key[0] == "services" {
-		n.service = e.key[1]
-	}
-	if !slices.Contains(c.result.Notes, n) {
-		c.result.Notes = append(c.result.Notes, n)
-	}
-}
-
 // allowVolumes is the attribute of a node's block volumes. All others that allow something belong to the driver.
 const allowVolumes = "allow"
 
@@ -217,7 +211,7 @@ func (c *converter) nodeConfig() string {
 
 func (c *converter) writeFile(locals *block) {
 	r := &c.result
-	slices.SortStableFunc(r.Notes, func(a, b Note) int { return cmp.Or(cmp.Compare(a.File, b.File), a.Line-b.Line) })
+	slices.SortStableFunc(r.Notes, compareNotes)
 	head := comment("Imported from " + strings.Join(each(c.Files, filepath.Base), ", ") + ".")
 	for _, n := range r.Notes {
 		n.File = relativePath(c.dir, n.File)

@@ -58,7 +58,30 @@ func (c *converter) writeContainer(s *service) {
 	b.set("labels", object(c.withoutPasswords(s.key("labels"), labels), quote))
 }
 
+// allowPrivileged lists the services that may be root on a node.
+const allowPrivileged = "allowed_privileged"
+
+// writeNamespaces converts what makes a container root on its node.
+func (c *converter) writeNamespaces(s *service) {
+	var shared []string
+	for name, mode := range inOrder(map[string]string{"pid": s.Pid, "ipc": s.Ipc, "uts": s.Uts, "cgroup": s.Cgroup}) {
+		switch mode {
+		case "", "private", "shareable":
+		case "host":
+			shared = append(shared, name)
+		default:
+			c.noteBroken(s.key(name), "not converted: a container has its own namespace, or that of the node")
+		}
+	}
+
+	s.compute.flag("privileged", s.Privileged).set("host_namespaces", texts(shared))
+	if s.Privileged || shared != nil {
+		c.allow(allowPrivileged, s.name)
+	}
+}
+
 func (c *converter) writePrivileges(s *service) {
+	c.writeNamespaces(s)
 	s.compute.set("cap_add", texts(s.CapAdd)).set("cap_drop", texts(s.CapDrop))
 	for _, name := range s.CapAdd {
 		name = strings.TrimPrefix(strings.ToUpper(name), "CAP_")
@@ -92,7 +115,7 @@ func (c *converter) writeDevices(s *service) {
 	var devices, gpus []string
 	for _, d := range s.Devices {
 		if !path.IsAbs(d.Source) {
-			c.note(s.key("devices", d.Source), "not converted: use the path of the device, or gpus")
+			c.noteBroken(s.key("devices", d.Source), "not converted: use the path of the device, or gpus")
 			continue
 		}
 		source, target := path.Clean(d.Source), path.Clean(cmp.Or(d.Target, d.Source))
@@ -106,7 +129,7 @@ func (c *converter) writeDevices(s *service) {
 			at = s.key("deploy", "resources", "reservations", "devices")
 		}
 		if cmp.Or(r.Driver, "nvidia") != "nvidia" || slices.Contains(r.Capabilities, "tpu") {
-			c.note(at, "not converted: add the path of the device to devices")
+			c.noteBroken(at, "not converted: add the path of the device to devices")
 			continue
 		}
 		if len(r.Options) > 0 || slices.ContainsFunc(r.Capabilities, func(name string) bool { return name != "gpu" }) {

@@ -110,6 +110,9 @@ func (c *converter) writeFiles(s *service) {
 		if m.Type == types.VolumeTypeBind && c.isBoundFile(m) && !c.mountBound(s, m) {
 			nodeFiles = append(nodeFiles, c.nodeFile(s, m))
 		}
+		if isRootOfNode(m) {
+			nodeFiles = append(nodeFiles, c.nodeFile(s, m))
+		}
 	}
 	s.compute.set("node_files", texts(nodeFiles))
 	for _, use := range s.Configs {
@@ -124,7 +127,7 @@ func (c *converter) writeFiles(s *service) {
 			c.mountFile(s, c.absolute(f.File), target, isProgram)
 		default:
 			v := c.require(use.Source+" config", "string", "the content of the config", "example")
-			c.note(key{"configs", use.Source}, "its content is not here. Set the variable %s, or use file(…)", v.name)
+			c.noteBroken(key{"configs", use.Source}, "its content is not here. Set the variable %s, or use file(…)", v.name)
 			c.mountConfig(s, config{use.Source, "data", v.String()}, target, isProgram)
 		}
 	}
@@ -176,11 +179,14 @@ func (c *converter) inlineContent(source string) (string, bool) {
 }
 
 func (c *converter) nodeFile(s *service, m types.ServiceVolumeConfig) string {
-	file, at, mode := c.absolute(m.Source), s.key("volumes", m.Target), ""
+	file, at, mode := c.onNode(m.Source), s.key("volumes", m.Target), ""
 	if m.ReadOnly {
 		mode = "ro"
 	}
 	switch {
+	case isRootOfNode(m):
+		c.allow(allowPrivileged, s.name)
+		return nodePath(file, m.Target, mode)
 	case path.Base(file) == "docker.sock":
 		c.note(at, "this socket gives root on the node. Containers have other names and labels than under Compose, "+
 			"and instar replaces those that a program changes")
@@ -205,7 +211,7 @@ func (c *converter) mountFile(s *service, file, target string, isProgram bool) {
 		return
 	}
 	if isSecret {
-		c.note(s.key("volumes", target), "the file seems to have a password, and every user of the cluster can read "+
+		c.noteBroken(s.key("volumes", target), "the file seems to have a password, and every user of the cluster can read "+
 			"a config. Move the password to a secret")
 	}
 	f := config{name, "data", "file(" + quote(relative) + ")"}

@@ -17,7 +17,8 @@ var handled = map[tree.Path]string{
 	"services.*": "build cap_add cap_drop command configs container_name cpus depends_on deploy devices entrypoint " +
 		"env_file environment expose extra_hosts gpus healthcheck hostname image init label_file labels links logging " +
 		"mem_limit network_mode networks ports profiles read_only restart scale secrets security_opt shm_size " +
-		"stop_grace_period stop_signal sysctls tmpfs ulimits user volumes volumes_from working_dir",
+		"stop_grace_period stop_signal sysctls tmpfs ulimits user volumes volumes_from working_dir " +
+		"privileged pid ipc uts cgroup",
 	"services.*.build":                         "context dockerfile target args",
 	"services.*.configs.*":                     "source target mode",
 	"services.*.secrets.*":                     "source target",
@@ -49,8 +50,7 @@ var coolifyKeys = []tree.Path{
 // advice says what to do about keys that are not converted. The first entry that has a part of the key counts.
 var advice = []struct{ names, text string }{
 	{"build", "pass it to docker build"},
-	{"privileged", "instar runs no privileged containers. Give it what it needs with cap_add, devices and sysctls"},
-	{"pid ipc uts cgroup userns_mode", "each container has its own namespaces. Use the driver process to see the node's"},
+	{"userns_mode", "containers use the engine's setting for user namespaces"},
 	{"tty stdin_open", "instances have no terminal, so a program that waits for input ends. instar run gives one"},
 	{"platform", "each node runs the image for its own platform. Add a constraint if only some can"},
 	{"pull_policy pull_refresh_after", "instar apply pins the current image of the tag. Nothing to do"},
@@ -70,6 +70,24 @@ var advice = []struct{ names, text string }{
 	{"runtime", "containers use the engine's default runtime. For NVIDIA's, set gpus"},
 	{"pre_start post_start pre_stop jobs", "declare a task, or run it in the command of the service"},
 	{"develop attach", "it is for development. Nothing to do"},
+}
+
+// rankedKeys has the keys of advice whose rank is not Differs.
+var rankedKeys = map[Rank]string{
+	Broken: "internal external external_links ipv4_address ipv6_address mac_address group_add runtime " +
+		"pre_start post_start pre_stop jobs",
+	Harmless: "pull_policy pull_refresh_after restart_policy start_interval develop attach",
+}
+
+func rankOf(k key) Rank {
+	for rank, names := range rankedKeys {
+		for i, name := range k {
+			if i != 1 && slices.Contains(strings.Fields(names), name) { // the second part is a user's name
+				return rank
+			}
+		}
+	}
+	return Differs
 }
 
 func isExtension(name string) bool { return strings.HasPrefix(name, "x-") }
@@ -129,19 +147,20 @@ func (c *converter) noteKeys() {
 	isLeftOut := func(k key) bool { return len(k) > 1 && k[0] == "services" && c.project.Services[k[1]].Name == "" }
 	for _, k := range c.skipped {
 		if !isLeftOut(k) {
-			c.note(k, "not converted: %s", adviceFor(k))
+			c.noteAt(c.entryOf(k), rankOf(k), "%s"+adviceFor(k), "not converted: ") // each advice is a kind of its own
 		}
 	}
 	for name, s := range inOrder(c.project.DisabledServices) {
-		c.note(key{"services", name, "profiles"}, "the service is left out. To get it, import with -profile %s",
-			s.Profiles[0])
+		c.note(key{"services", name, "profiles"}, "the service is left out. To get it, add -profile %s", s.Profiles[0])
+		c.result.Inactive = append(c.result.Inactive, namespace{}.inProject(c.prefix, name))
 	}
 	seen := map[string]bool{"PWD": true, "COMPOSE_PROJECT_NAME": true}
 	for _, e := range c.positions.entries {
 		if strings.Contains(e.value.Value, noBreakSpace) {
-			c.noteAt(e, "it has a no-break space, which separates no words. If that is a slip, replace it, and import again")
+			c.noteAt(e, Differs, "it has a no-break space, which separates no words. If that is a slip, replace it")
 		}
 		names := variablesOf(e.value.Value)
+		c.result.variables = append(c.result.variables, names...)
 		if names == nil || isExtension(e.key[0]) || isLeftOut(e.key) || e.key.matches(inlineFilePath) {
 			continue
 		}
@@ -151,15 +170,15 @@ func (c *converter) noteKeys() {
 				names = append(names, m[1])
 			}
 		} else if c.contains(c.mark(e.value.Value, c.env.Resolve), isUnset) {
-			c.noteAt(e, "a variable has no value, so it is empty here%s", c.unsetBelow(e.key))
+			c.noteAt(e, Broken, "a variable has no value, so it is empty here%s", c.unsetBelow(e.key))
 			continue
 		}
 		names = slices.DeleteFunc(names, func(name string) bool { return seen[name] })
 		for _, name := range names {
 			seen[name] = true
 		}
-		if len(names) > 0 {
-			c.noteAt(e, "here the declaration has the current value of %s, not a variable", english.And(names))
+		if len(names) > 0 && !c.IsSource {
+			c.noteAt(e, Harmless, "here the declaration has the current value of %s, not a variable", english.And(names))
 		}
 	}
 }

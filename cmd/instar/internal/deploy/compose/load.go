@@ -42,23 +42,6 @@ func (k key) matches(pattern tree.Path) bool {
 	return slices.EqualFunc(k, pattern.Parts(), func(name, p string) bool { return p == "*" || p == name })
 }
 
-// Find returns the compose file of a directory with its override, as Compose chooses them, or nil.
-func Find(dir string) (files []string) {
-	for _, suffix := range []string{"", ".override"} {
-		for _, name := range []string{"compose%s.yaml", "compose%s.yml", "docker-compose%s.yml", "docker-compose%s.yaml"} {
-			file := filepath.Join(dir, fmt.Sprintf(name, suffix))
-			if isFile(file) {
-				files = append(files, file)
-				break
-			}
-		}
-		if files == nil {
-			return nil
-		}
-	}
-	return files
-}
-
 // input is the loaded project.
 type input struct {
 	Options
@@ -106,12 +89,11 @@ func load(ctx context.Context, o Options) (*input, error) {
 
 // readEnvironment ignores the shell's variables, so that the same files always give the same result.
 func (in *input) readEnvironment() error {
-	files := in.EnvFiles
-	if len(files) == 0 && isFile(filepath.Join(in.dir, ".env")) {
-		files = []string{filepath.Join(in.dir, ".env")}
+	if len(in.EnvFiles) == 0 && isFile(filepath.Join(in.dir, ".env")) {
+		in.EnvFiles = []string{filepath.Join(in.dir, ".env")}
 	}
 	in.env["PWD"], _ = filepath.Abs(in.dir)
-	for _, file := range files {
+	for _, file := range in.EnvFiles {
 		err := readEnvFile(in.env, file, "", types.Mapping(in.Variables).Resolve)
 		if err != nil {
 			return err
@@ -174,7 +156,8 @@ func (in *input) loadProject(ctx context.Context, files []types.ConfigFile) (_ *
 		o.SkipValidation, o.SkipConsistencyCheck, o.SkipResolveEnvironment, o.SkipResolveLabels = true, true, true, true
 		o.ResolvePaths, o.Profiles = false, in.Profiles
 		name := cmp.Or(in.Name, in.env["COMPOSE_PROJECT_NAME"])
-		o.SetProjectName(cmp.Or(loader.NormalizeProjectName(cmp.Or(name, filepath.Base(dir))), "app"), name != "")
+		folder := filepath.Base(cmp.Or(in.NodeDir, dir))
+		o.SetProjectName(cmp.Or(loader.NormalizeProjectName(cmp.Or(name, folder)), "app"), name != "")
 		in.keepVariables(o)
 	})
 	if err != nil {

@@ -86,7 +86,7 @@ func (s *service) port(number int) *port {
 
 // portName returns the name of a port, or nothing if it is the only one.
 func (s *service) portName(number int) string {
-	if len(s.ports) == 1 {
+	if len(s.ports)+len(s.imagePorts) == 1 {
 		return ""
 	}
 	return s.port(number).name
@@ -127,12 +127,11 @@ func (c *converter) findPorts() {
 	}
 	for _, s := range c.services {
 		c.findOwnPorts(s)
+		c.addImagePorts(s)
 		c.findTraefikPorts(s)
 		c.findCoolifyPorts(s)
 		s.namePorts()
-		if len(s.ports) == 0 && !s.isOneShot && !s.isDetached() {
-			c.note(s.key(), "no port is known, so nothing can call it. If it listens, add expose, and import again")
-		}
+		s.imagePorts = slices.DeleteFunc(s.imagePorts, func(n int) bool { return s.port(n) != nil })
 	}
 }
 
@@ -162,7 +161,7 @@ func (c *converter) findOwnPorts(s *service) {
 		from, to, _ := strings.Cut(strings.TrimSuffix(text, "/tcp"), "-")
 		low, high := portNumber(from), portNumber(cmp.Or(to, from))
 		if low == 0 || high < low || high-low >= maxRange {
-			c.note(s.key("expose", text), "not converted: services call each other at single TCP ports. Use publish for others")
+			c.note(s.key("expose", text), "it works only between containers of one node")
 			continue
 		}
 		for n := low; n <= high; n++ {
@@ -207,7 +206,7 @@ func (c *converter) findCalls(caller *service) {
 			switch {
 			case s == nil || !isHost && m[1]+m[3] == "":
 			case m[1] == "udp":
-				c.note(caller.key(), "it calls %s with UDP, which names do not carry. Use publish there", s.Name)
+				caller.mentions = append(caller.mentions, m[2])
 			default:
 				caller.mentions = append(caller.mentions, m[2])
 				n := cmp.Or(m[3], number)

@@ -22,7 +22,7 @@ func (c *converter) claim(s *service, at key, r core.RouteSpec) bool {
 	r.Driver = "proxy"
 	for _, l := range c.listeners {
 		if l.Conflict(&r) != "" {
-			c.note(at, "not converted: a route of %s has this address. Add a route with another port, host or path",
+			c.noteBroken(at, "not converted: a route of %s has this address. Add a route with another port, host or path",
 				l.owner.Name)
 			return false
 		}
@@ -108,8 +108,12 @@ func (c *converter) writePortRoute(s *service, at key, listen string, p *port) {
 	if !c.claim(s, at, r) {
 		return
 	}
-	b := s.block.add("route", c.routeNames.take(s.name, s.portName(p.number)))
+	b := s.block.add("route", c.routeName(s, p))
 	b.text("listen", listen).text("port", s.portName(p.number))
+	if host, _, _ := net.SplitHostPort(listen); p.isHTTP && net.ParseIP(host).IsLoopback() {
+		c.noteBroken(at, "if a proxy of your own is in front of it, its X-Forwarded-Proto and X-Forwarded-For are replaced, "+
+			`unless the node's block traffic "proxy" has trusted_proxies = [%q]`, host)
+	}
 	if p.isHTTP {
 		return
 	}

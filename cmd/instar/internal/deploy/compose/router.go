@@ -99,14 +99,14 @@ func (c *converter) readRouters(s *service) {
 	}
 	for name := range inOrder(labels) {
 		if !readLabelRE.MatchString(name) {
-			c.note(s.labelKey(name), "not converted: only HTTP routers and their ports are. Write the route that it needs")
+			c.noteBroken(s.labelKey(name), "not converted: only HTTP routers and their ports are. Write the route that it needs")
 		}
 	}
 	routers := labels.below("http.routers")
 	if len(routers) == 0 {
-		c.note(s.labelKey(""), "NO ROUTE: the labels have no HTTP router with a rule. Add a route if it needs one")
+		c.noteBroken(s.labelKey(""), "NO ROUTE: the labels have no HTTP router with a rule. Add a route if it needs one")
 	} else if len(c.traefik.listens) == 0 {
-		c.note(s.labelKey(""), "Traefik's entry points are not in these files, so routes listen on :80 and :443 of all "+
+		c.noteBroken(s.labelKey(""), "Traefik's entry points are not in these files, so routes listen on :80 and :443 of all "+
 			"addresses. If an entry point has TLS, middlewares or a private address, add that BEFORE you apply")
 	}
 	for _, name := range routers.sections() {
@@ -235,7 +235,7 @@ func (c *converter) writeTraefikRoutes(s *service) {
 		case r.filters.isGuard && overlaps && (r.hasPriority || r.hosts[0] == ""):
 			r.refuse("it has a guard, and another route could take precedence: the host and the longest path decide")
 		case r.filters.isGuard && overlaps && r.paths[0] != "":
-			c.note(r.at, "the guard covers %s and what is below it, but not %[1]s.php or /%[1]s. Another route may get those",
+			c.noteBroken(r.at, "the guard covers %s and what is below it, but not %[1]s.php or /%[1]s. Another route may get those",
 				r.paths[0])
 		case r.hasPriority:
 			c.note(r.at, "its priority is not converted: the route with the host and the longest path gets a request")
@@ -248,7 +248,7 @@ func (c *converter) writeTraefikRoutes(s *service) {
 			r.refuse("it could get the requests of the router %s without its guard", lost.name)
 		}
 		if r.problem != "" {
-			c.note(r.at, "NO ROUTE: %s. Write the route, with the guards that it needs", r.problem)
+			c.noteBroken(r.at, "NO ROUTE: %s. Write the route, with the guards that it needs", r.problem)
 			continue
 		}
 		for _, path := range r.paths {

@@ -27,10 +27,11 @@ func (s *Secret) block() *block {
 	return b
 }
 
-// addSecret opens a secret to a service. Equal values share one secret.
+// addSecret opens a secret to a service. Equal values share one secret, unless the values may change.
 func (c *converter) addSecret(s *service, want Secret) *Secret {
 	secret := first(c.secrets, func(have *Secret) bool {
-		return have.Value == want.Value && have.file == want.file && (want.Value != "" || have.Origin == want.Origin)
+		mayShare := have.Origin == want.Origin || want.Value != "" && !c.IsSource
+		return have.Value == want.Value && have.file == want.file && mayShare
 	})
 	if secret == nil {
 		prefix := c.prefix
@@ -45,7 +46,15 @@ func (c *converter) addSecret(s *service, want Secret) *Secret {
 }
 
 func (c *converter) secretFor(s *service, ref reference) *Secret {
-	return c.addSecret(s, Secret{Origin: cmp.Or(c.literals[ref.value].name, ref.name), Value: ref.value})
+	// The name of a secret in a source depends neither on its value nor on other services.
+	origin := ref.name
+	switch {
+	case !c.IsSource:
+		origin = cmp.Or(c.literals[ref.value].name, ref.name)
+	case !c.passwords[ref.name] && c.env[ref.name] != ref.value:
+		origin = s.Name + " " + ref.name
+	}
+	return c.addSecret(s, Secret{Origin: origin, Value: ref.value})
 }
 
 // passwordWords are the endings of names that announce a password inside of a text.

@@ -29,6 +29,9 @@ func (c *converter) writeService(s *service) {
 	for _, p := range s.ports {
 		s.block.add("port", p.name).set("number", strconv.Itoa(p.number))
 	}
+	for _, number := range s.imagePorts {
+		s.block.add("port", "tcp-"+strconv.Itoa(number)).set("number", strconv.Itoa(number))
+	}
 	c.writeVolumes(s)
 	c.writeFiles(s)
 	if !s.isOneShot {
@@ -102,11 +105,13 @@ func writeResources(s *service) {
 
 // writeDeploy sets how many instances run, where, and how they are replaced.
 func (c *converter) writeDeploy(s *service) {
-	s.isSingle = s.isSingle && s.GetScale() <= 1 && !s.isOneShot
+	s.isSingle = s.isSingle && !s.hasReplicas() && !s.isOneShot
 	switch {
 	case s.isOneShot:
 		s.block.set("count", "0")
-	case s.GetScale() != 1:
+	case s.isGlobal():
+		s.block.text("instances", "every_node")
+	case s.GetScale() != 1 || c.IsSource: // like Compose, an apply starts a service that was scaled to 0
 		s.block.set("count", strconv.Itoa(s.GetScale()))
 	}
 	if s.isSingle {
@@ -115,13 +120,13 @@ func (c *converter) writeDeploy(s *service) {
 	if s.StopGracePeriod != nil {
 		s.block.text("grace", duration(max(time.Duration(*s.StopGracePeriod), time.Millisecond)))
 	}
-	if strings.HasPrefix(s.Deploy.Mode, "global") {
-		c.note(s.key("deploy", "mode"), "not converted: set count to the number of nodes, over which instances are spread")
+	if s.Deploy.Mode == "global-job" {
+		c.noteBroken(s.key("deploy", "mode"), "not converted: its task runs on one node only")
 	}
 	for _, text := range s.Deploy.Placement.Constraints {
 		m := constraintRE.FindStringSubmatch(text)
 		if m == nil {
-			c.note(s.key("deploy", "placement", "constraints", text), "not converted: label the nodes, and add a constraint")
+			c.noteBroken(s.key("deploy", "placement", "constraints", text), "not converted: label the nodes, and add a constraint")
 			continue
 		}
 		b := s.block.add("constraint").text("attribute", strings.Replace(m[1], "node.hostname", "node.name", 1))
@@ -151,7 +156,7 @@ func rolloutOf(s *service) *block {
 	update := cmp.Or(s.Deploy.UpdateConfig, &types.UpdateConfig{})
 	step := *cmp.Or(update.Parallelism, new(uint64))
 	switch {
-	case s.isSingle || s.isOneShot:
+	case s.isSingle, s.isOneShot, s.isGlobal():
 	case update.Order == "stop-first" && s.GetScale() == 1:
 		b.text("strategy", "recreate")
 	case update.Order == "stop-first":
@@ -166,10 +171,11 @@ func rolloutOf(s *service) *block {
 	if s.isSingle && start > defaultHold {
 		b.text("hold", duration(min(start, defaultDeadline)))
 	}
+	stopsFirst := update.Order == "stop-first" && s.GetScale() == 1 && !s.isGlobal()
 	switch {
 	case s.isSingle && s.hasData:
 		b.text("start_deadline", duration(max(start, migrationTime)))
-	case s.isSingle, update.Order == "stop-first" && s.GetScale() == 1 && !s.isOneShot:
+	case s.isSingle, stopsFirst && !s.isOneShot:
 		b.text("start_deadline", duration(max(start, defaultDeadline)))
 	case start > defaultDeadline:
 		b.text("progress_deadline", duration(start))

@@ -74,12 +74,12 @@ func (c *converter) findTasks() {
 			s.isOneShot = true
 		case mayEnd && !serves && (oneShotRE.MatchString(s.Name) || isNever && s.Extensions["x-exclude_from_hc"] == true):
 			s.isOneShot = true
-			c.note(s.key(), "it seems to end, so it is a task. If it keeps running, import with restart: always")
+			c.note(s.key(), "it seems to end, so it is a task. If it keeps running, give it restart: always")
 		case mayEnd && restart != "" && !serves:
 			c.note(s.key("restart"), "instar always replaces an instance that ends. If the program should end, make it a task")
 		}
 		if s.isOneShot && len(s.Ports)+len(s.routers) > 0 {
-			c.note(s.key("ports"), "not converted: a task has no ports and no routes")
+			c.noteBroken(s.key("ports"), "not converted: a task has no ports and no routes")
 		}
 	}
 	for more := true; more; {
@@ -157,7 +157,7 @@ func (c *converter) writeProgram(s *service) (tasks []*block) {
 	expression := c.arguments(s, command)
 	if expression == "" {
 		v := c.require(s.Name+" command", "list(string)", "the CMD of the image", `["true"]`)
-		c.note(s.key(), "a task needs a command. Set the variable %s to the CMD that docker inspect shows", v.name)
+		c.noteBroken(s.key(), "a task needs a command. Set the variable %s to the CMD that docker inspect shows", v.name)
 		expression = v.String()
 	}
 	addTask(s, expression)

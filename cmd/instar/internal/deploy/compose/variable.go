@@ -54,6 +54,9 @@ func (c *converter) use(ref reference) string {
 		switch {
 		case slices.ContainsFunc(uses, func(r reference) bool { return r.presence == required }):
 			v.isBlank = false
+			if c.IsSource {
+				c.noteBroken(key{"services"}, "%s is required. Set it in .env, or with -var %[1]s=VALUE", ref.name)
+			}
 			c.result.Required[v.name] = strings.Trim(strings.ReplaceAll(v.name, "_", "-"), "-") + ".example"
 		case slices.ContainsFunc(uses, func(r reference) bool { return defaultOf(r) != defaultOf(ref) }):
 			v.varies = true
@@ -97,7 +100,12 @@ func (c *converter) noteBlankVariables() {
 			names = append(names, name)
 		}
 	}
-	if names != nil {
+	switch {
+	case names == nil:
+	case c.IsSource:
+		c.note(key{"services"}, "no value for %s, which instar does not read from the shell. Set values in .env",
+			english.Some(names, 10))
+	default:
 		c.note(key{"services"}, "no value for %s, which the import does not read from the shell. To set one, "+
 			"apply with -var %s=VALUE", english.Some(names, 10), c.variables[names[0]].name)
 	}
@@ -126,13 +134,13 @@ func (c *converter) readEnv(s *service) error {
 		switch {
 		case errors.Is(err, fs.ErrNotExist) && !bool(file.Required):
 		case errors.Is(err, fs.ErrNotExist):
-			c.note(at, "%s does not exist, so its variables are MISSING. Create it and import again, or add them to env",
+			c.noteBroken(at, "%s does not exist, so its variables are MISSING. Create it",
 				file.Path)
 		case err != nil:
 			return c.positions.find(at).errorf("%w", err)
 		case slices.ContainsFunc(unset, func(name string) bool { return s.env[name] == "" }):
 			// They are not named, because the "variable" is often the end of a password with a $.
-			c.note(at, "%s uses variables without a value. If they come from the shell, import with -var", file.Path)
+			c.note(at, "%s uses variables without a value. If they come from the shell, pass them with -var", file.Path)
 		}
 	}
 	for name, value := range s.Environment {
@@ -147,7 +155,7 @@ func (c *converter) readEnv(s *service) error {
 		case !envNameRE.MatchString(name) || strings.HasPrefix(name, "INSTAR_"):
 			delete(s.env, name)
 			word, _, _ := strings.Cut(name, " ") // "NAME: value" in a list is a name
-			c.note(s.key("environment", word), "not converted: a name must consist of letters, digits, _, . and -, "+
+			c.noteBroken(s.key("environment", word), "not converted: a name must consist of letters, digits, _, . and -, "+
 				"and must not begin with a digit or INSTAR_. Rename it")
 		case value != "" && value == c.env[name]: // passed on from .env
 			s.env[name] = c.marker(reference{name: name, value: value})

@@ -18,8 +18,19 @@ import (
 type volume struct {
 	id     string // its name in the compose file, or its directory
 	name   string
-	source string // empty: instar manages it
-	uses   []volumeUse
+	source string      // empty: instar manages it
+	adopt  string      // the original of a managed one
+	uses   []volumeUse // sorted by service
+
+	keptOwner *service // as in the cluster
+	wasShared bool     // in the cluster, where a dropped service may still have it
+}
+
+func (v *volume) isAnonymous() bool { return !path.IsAbs(v.id) && strings.Contains(v.id, " ") }
+func (v *volume) isNamed() bool     { return !path.IsAbs(v.id) && !v.isAnonymous() }
+
+func (v *volume) isUsedBy(s *service) bool {
+	return slices.ContainsFunc(v.uses, func(u volumeUse) bool { return u.service == s })
 }
 
 type volumeUse struct {
@@ -30,6 +41,7 @@ type volumeUse struct {
 // owner returns the service that declares a managed volume, or nil if none writes to it.
 func (v *volume) owner() *service {
 	return cmp.Or(
+		v.keptOwner,
 		first(v.uses, func(u volumeUse) bool { return !u.mount.ReadOnly && !u.isOneShot }).service,
 		first(v.uses, func(u volumeUse) bool { return !u.mount.ReadOnly }).service,
 	)
@@ -46,10 +58,12 @@ func (c *converter) mounts(s *service) []types.ServiceVolumeConfig {
 	for _, from := range s.VolumesFrom {
 		name, mode, _ := strings.Cut(from, ":")
 		if c.service(name) == nil || name == "container" {
-			c.note(s.key("volumes_from"), "not converted: declare the volumes of %s", from)
+			c.noteBroken(s.key("volumes_from"), "not converted: declare the volumes of %s", from)
 			continue
 		}
-		c.note(s.key("volumes_from"), "it gets only volumes that the file declares. Add each VOLUME of the other image")
+		if !c.IsSource {
+			c.note(s.key("volumes_from"), "it gets only volumes that the file declares. Add each VOLUME of the other image")
+		}
 		for _, m := range c.mounts(c.service(name)) { // it is a dependency, so there is no cycle
 			m.ReadOnly = m.ReadOnly || mode == "ro"
 			if !slices.ContainsFunc(all, func(own types.ServiceVolumeConfig) bool { return own.Target == m.Target }) {
@@ -61,73 +75,81 @@ func (c *converter) mounts(s *service) []types.ServiceVolumeConfig {
 }
 
 func (c *converter) findVolumes() {
-	names := namespace{}
 	for _, s := range c.services {
 		for _, m := range c.mounts(s) {
 			at, want := s.key("volumes", m.Target), volume{id: m.Source}
 			switch {
-			case m.Type == types.VolumeTypeTmpfs || m.Type == types.VolumeTypeBind && c.isBoundFile(m):
+			case m.Type == types.VolumeTypeTmpfs || m.Type == types.VolumeTypeBind && c.isBoundFile(m), isRootOfNode(m):
 				continue
-			case m.Type == types.VolumeTypeBind && (m.Source == "/" || windowsPathRE.MatchString(m.Source)):
-				c.note(at, "not converted: add a volume whose source is a directory of the node, other than /")
+			case m.Type == types.VolumeTypeBind && windowsPathRE.MatchString(m.Source):
+				c.noteBroken(at, "not converted: add a volume whose source is a directory of the node")
 				continue
 			case m.Type == types.VolumeTypeBind:
-				want.id, want.source = c.absolute(m.Source), c.absolute(m.Source)
-				if !path.IsAbs(m.Source) {
-					c.note(at, "the node must have this directory; instar does not create or copy it. For a new, empty volume, "+
-						"remove source")
+				want.id, want.source = c.onNode(m.Source), c.onNode(m.Source)
+				if c.isInProject(m.Source) && !m.ReadOnly {
+					c.note(at, "it stays a directory of the node, without snapshots, moves and failover. For those, give its "+
+						"volume adopt in place of source")
 				}
 			case m.Type != types.VolumeTypeVolume || m.Volume != nil && m.Volume.Subpath != "":
-				c.note(at, "not converted, so data there is LOST with the instance. Add a volume for this path")
+				c.noteBroken(at, "not converted, so data there is LOST with the instance. Add a volume for this path")
 				continue
-			case strings.Contains(m.Source, " ") && s.GetScale() > 1:
-				c.note(at, "not converted: replicas have no volumes of their own. Use tmpfs, or a shared volume")
+			case strings.Contains(m.Source, " ") && s.hasReplicas():
+				c.noteBroken(at, "not converted: replicas have no volumes of their own. Use tmpfs, or a shared volume")
 				continue
 			}
 			v := first(c.volumes, func(v *volume) bool { return v.id == want.id })
 			if v == nil {
-				want.name = names.take(path.Base(want.id))
 				v, c.volumes = &want, append(c.volumes, &want)
 			}
 			v.uses = append(v.uses, volumeUse{s, m})
 		}
 	}
 	for _, v := range c.volumes {
+		slices.SortStableFunc(v.uses, func(a, b volumeUse) int { return cmp.Compare(a.Name, b.Name) })
 		if v.source == "" {
 			v.source = c.sourceOf(v)
 		}
 	}
+	c.nameVolumes()
+}
+
+// isRootOfNode reports whether a mount has all files of the node, which no volume may.
+func isRootOfNode(m types.ServiceVolumeConfig) bool {
+	return m.Type == types.VolumeTypeBind && m.Source == "/"
 }
 
 var windowsPathRE = regexp.MustCompile(`^([A-Za-z]:|\\\\)`)
 
-// absolute returns a bound path as one of the node.
+// absolute returns a bound path as one of this machine.
 func (c *converter) absolute(source string) string {
 	return filepath.ToSlash(joinPath(c.project.WorkingDir, source))
 }
 
-// sourceOf returns the source of a named volume, or nothing if instar can manage it.
+// sourceOf returns the source of a named volume, or nothing if instar can manage it. Then it sets adopt.
 func (c *converter) sourceOf(v *volume) string {
 	config, use := c.project.Volumes[v.id], v.uses[0]
 	at := use.key("volumes", use.mount.Target)
 	name := cmp.Or(config.Name, c.project.Name+"_"+v.id)
 	users := sortedSet(each(v.uses, func(u volumeUse) string { return u.Name }))
 	switch {
-	case strings.Contains(v.id, " ") && v.owner() != nil:
-		c.note(at, `the anonymous volume starts without its data. To keep that, set source = "engine:ID"`)
+	case v.isAnonymous() && v.owner() != nil:
+		v.adopt = core.ComposeVolume + c.project.Name + "/" + v.owner().Name
 		return ""
 	case strings.Contains(config.DriverOpts["o"], "bind") && config.DriverOpts["device"] != "":
-		return c.absolute(config.DriverOpts["device"])
+		return c.onNode(config.DriverOpts["device"])
 	case len(config.DriverOpts) > 0 || cmp.Or(config.Driver, "local") != "local":
-		c.note(key{"volumes", v.id}, "create %s on the node with docker volume create and these options. "+
+		c.noteBroken(key{"volumes", v.id}, "create %s on the node with docker volume create and these options. "+
 			"Otherwise the engine creates a plain one", name)
 	case bool(config.External) || c.KeepVolumes:
-		c.note(at, "stop the containers that use %s before you apply: two programs in one volume can destroy its data", name)
+		c.note(at, "it stays the engine's volume %s, without snapshots, backups and failover. For those, give it adopt in "+
+			"place of source", name)
+	case slices.ContainsFunc(v.uses, func(u volumeUse) bool { return u.isGlobal() }):
+		c.note(at, "it stays the engine's volume %s, of which each node has its own", name)
 	case v.owner() == nil || len(users) < len(v.uses):
-		c.note(at, "it stays the engine's volume %s, because no service writes to it, or one has it twice. "+
-			"Stop the containers that use it before you apply", name)
+		c.note(at, "it stays the engine's volume %s, because no service writes to it, or one has it twice", name)
 	default:
-		c.note(key{"volumes"}, "named volumes start without the data that Compose has. To keep it, import with -keep-volumes")
+		v.adopt = core.EngineVolume + name
+		c.allow(allowVolumes, v.adopt)
 		return ""
 	}
 	return core.EngineVolume + name
@@ -140,15 +162,16 @@ func (c *converter) isShared(v *volume) bool {
 		return v.source != "" && o.source != "" && o != v &&
 			(strings.HasPrefix(o.source+"/", v.source+"/") || strings.HasPrefix(v.source, o.source+"/"))
 	}
-	return len(v.uses) > 1 || s.GetScale() > 1 || s.isOneShot || slices.ContainsFunc(c.volumes, overlaps) ||
-		slices.ContainsFunc(s.tasks, func(t *service) bool { return len(t.Volumes) > 0 })
+	hasTask := slices.ContainsFunc(s.tasks, func(t *service) bool { return len(t.Volumes) > 0 })
+	hasSeveralUsers := len(v.uses) > 1 || s.hasReplicas() || hasTask
+	return hasSeveralUsers || v.wasShared || s.isOneShot || slices.ContainsFunc(c.volumes, overlaps)
 }
 
 func (c *converter) writeVolumes(s *service) {
 	names := namespace{}
 	var fills, staysEmpty, isWriter bool
 	for _, v := range c.volumes {
-		names[v.name] = true
+		names[v.name] = names[v.name] || v.isUsedBy(s)
 	}
 	for _, v := range c.volumes {
 		for i, u := range slices.DeleteFunc(slices.Clone(v.uses), func(u volumeUse) bool { return u.service != s }) {
@@ -160,7 +183,7 @@ func (c *converter) writeVolumes(s *service) {
 			if v.source == "" && v.owner() != s {
 				b.text("from", v.owner().name)
 			} else {
-				b.flag("shared", !m.ReadOnly && c.isShared(v))
+				b.text("adopt", v.adopt).flag("shared", !m.ReadOnly && c.isShared(v))
 				b.flag("snapshot", v.source == "" && !m.ReadOnly && !c.isShared(v))
 			}
 			b.flag("read_only", m.ReadOnly)
@@ -176,7 +199,7 @@ func (c *converter) writeVolumes(s *service) {
 		}
 	}
 	if c.knownImage(s).isStore && !isWriter {
-		c.note(s.key(), "it has no volume, so its data is LOST when the instance is replaced. Add one unless it is a cache")
+		c.noteBroken(s.key(), "it has no volume, so its data is LOST when the instance is replaced. Add one unless it is a cache")
 	}
 	// Compose never runs the old and the new container together, and a database would not survive that.
 	s.isSingle, s.hasData = s.isSingle || isWriter, isWriter
