@@ -70,7 +70,7 @@ func TestI8Compose(t *testing.T) {
   allowed_publish    = ["8083/tcp"]
 }
 traffic "proxy" "local" {}
-volumes { allow = ["engine:wiki_data", "engine:wiki_uploads"] }
+volumes { allow = ["engine:*"] }
 `, engine.Endpoint, engine.Address), 0o600))
 	n := &harness.NamesNode{Wrap: harness.BesideEngine(engine)}
 	n.Cluster = harness.StartCluster(t, node.Options{Config: config, Wrap: n.Wrap}, func(string) {})

@@ -9,6 +9,8 @@
 // A second part has three voters in network namespaces. It compares the throughput with and without copies in turn.
 // Then it kills all processes of the database's host under load, and measures the lost writes and the time until the
 // next commit. The survivor must have the writes without a gap, and pass pg_amcheck.
+//
+// A third part compares the adoption of a directory with `cp -a` and a sync. It runs alone with -systems= -copies=.
 package main
 
 import (
@@ -47,6 +49,7 @@ type options struct {
 	rounds  int
 	move    bool
 	check   bool
+	adopt   bool
 	images  string
 }
 
@@ -60,6 +63,7 @@ func main() {
 	flag.BoolVar(&o.move, "move", true, "also move the volume")
 	flag.BoolVar(&o.check, "check", true, "also restore a snapshot, and check the database with pg_amcheck")
 	flag.StringVar(&o.images, "images", "/var/tmp", "a folder on a disk for the loop files")
+	flag.BoolVar(&o.adopt, "adopt", true, "also compare an adoption with cp -a, in the folder of -images")
 	limit := flag.Duration("limit", runLimit, "fail after this time")
 	report.ParseFlags("-scale 2 -rounds 1 -load 4s -copies btrfs")
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -78,6 +82,10 @@ func run(ctx context.Context, o options) error {
 	}
 	var rows []report.Row
 	var failures []error
+	if o.adopt {
+		adopted, err := measureAdoptions(ctx, o)
+		rows, failures = adopted, append(failures, err)
+	}
 	isComma := func(r rune) bool { return r == ',' }
 	for _, system := range strings.FieldsFunc(o.copies, isComma) {
 		f, err := measureFailover(ctx, system, o)
