@@ -38,6 +38,7 @@ type Change struct {
 	found           []foundVolume       // data that services take over
 
 	origins        map[string]string                // of uploaded artifacts, by service
+	images         map[string]*core.Image           // by service; only for a plan
 	sentSignatures map[core.Digest][]core.Signature // that came with uploads
 }
 
@@ -46,9 +47,11 @@ type Change struct {
 var (
 	stageComplete = stage{
 		authorize, normalise, checkNewAddresses, pinArtifacts, pinUploads, checkUsers, askDrivers, findSignatures,
-		findOutsideData, sealValues,
+		describeImages, findOutsideData, sealValues,
 	}
-	stagePlan  = stage{planDeclaredSecrets, putFoundVolumes, planServices, checkExpected, markDropped, planEnvironments}
+	stagePlan = stage{
+		planDeclaredSecrets, putFoundVolumes, planServices, checkExpected, markDropped, planEnvironments,
+	}
 	stageAdmit = stage{admitPlan}
 	stageWrite = stage{putAddresses, putSignatures, beginRollouts, putReaders, checkTxSize}
 )

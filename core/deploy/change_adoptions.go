@@ -77,7 +77,9 @@ func (t *takeover) chooseHolder(o *adoption, answers []answer) *answer {
 	possible := selectAnswers(answers, func(a answer) bool { return a.mayRun && (tied == "" || a.node == tied) })
 	holders, elsewhere := selectAnswers(possible, hasData), selectAnswers(answers, hasData)
 	silent := selectAnswers(possible, func(a answer) bool { return a.err != nil })
-	refusing := selectAnswers(possible, func(a answer) bool { return a.Refusal != "" && (hasData(a) || len(holders) == 0) })
+	refusing := selectAnswers(possible, func(a answer) bool {
+		return a.Refusal != "" && (hasData(a) || len(holders) == 0)
+	})
 	startEmpty := "to start empty, " + o.setting("null")
 
 	switch {
@@ -96,8 +98,8 @@ func (t *takeover) chooseHolder(o *adoption, answers []answer) *answer {
 			"%s is on node %s, where the constraints or the other volumes of service %q do not let it run",
 			o.source, elsewhere[0].node, o.Name)
 	case o.stored.IsAdopting():
-		t.refuse(o.Name, fmt.Sprintf("to go on with the copy of an earlier attempt, save it with `instar volume snapshot %s`, "+
-			"and restore that. To start empty: `instar volume remove %s`", o.Name, o.id),
+		t.refuse(o.Name, fmt.Sprintf("to go on with the copy of an earlier attempt, save it with "+
+			"`instar volume snapshot %s`, and restore that. To start empty: `instar volume remove %s`", o.Name, o.id),
 			"node %s does not have %s, the data for volume %s", o.stored.Node, o.source, o.id)
 	case o.isAnonymous():
 		t.warn(o.Name, "volume %s starts empty. If a removed container had data in %s, find it with "+
@@ -143,8 +145,8 @@ func (t *takeover) adopt(o *adoption, found *answer) {
 	}
 
 	if other, isReplaced := t.findSuccessor(o, found); isReplaced {
-		t.refuse(o.Name, fmt.Sprintf("if it is renamed, run `instar service scale %s 0 -wait` and `instar volume rename %s %s` "+
-			"first. To adopt the outdated data, add to the service: start_without = [%q]",
+		t.refuse(o.Name, fmt.Sprintf("if it is renamed, run `instar service scale %s 0 -wait` and "+
+			"`instar volume rename %s %s` first. To adopt the outdated data, add to the service: start_without = [%q]",
 			other.Service, other.ID(), o.id, core.WithoutVolume+other.ID()),
 			"volume %s would adopt %s, whose current data is in volume %s", o.id, found.Source, other.ID())
 		return
@@ -201,7 +203,8 @@ func (t *takeover) reserveRoom(o *adoption, found *answer) {
 			"node %s has no room for a copy of %s: the adopted volumes need %d MiB, and %d MiB are free",
 			found.node, found.Source, t.needed[at]>>20, found.Room.Free>>20)
 	case found.IsPartial:
-		t.warn(o.Name, "%s has too many files to be measured now; check that it fits into the %d MiB that are free on node %s",
+		t.warn(o.Name,
+			"%s has too many files to be measured now; check that it fits into the %d MiB that are free on node %s",
 			found.Source, found.Room.Free>>20, found.node)
 	}
 }

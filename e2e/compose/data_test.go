@@ -67,7 +67,7 @@ func TestBoundDirectoryNeverHasTwoWriters(t *testing.T) {
 
 	t.Log("a writer that comes later, through a symbolic link")
 	s.shell("ln -s pg link; docker run -d --name late -v $PWD/link:/data" + foreign)
-	s.instar(0, "service restart shop-web -yes")
+	s.instar(0, "service restart shop-web")
 	s.awaitOutput("instance list shop-web -o json", "container late can write")
 	s.shell("docker rm -f late")
 	s.awaitPage("/log", "compose source")

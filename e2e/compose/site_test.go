@@ -85,7 +85,7 @@ func (s *site) write(file, text string) {
 }
 
 func (s *site) try(line string) (code int, output string) {
-	ctx, cancel := context.WithTimeout(s.Context(), 2*harness.Patience)
+	ctx, cancel := context.WithTimeout(s.Context(), harness.Patience)
 	defer cancel()
 	n := s.Nodes[s.at]
 	command := exec.CommandContext(ctx, n.Binary("instar"), strings.Fields(line)...)

@@ -150,9 +150,10 @@ func (s *site) awaitCopy(service string) {
 	s.Helper()
 	now := time.Now()
 	waittest.Until(s, "a copy of "+service, func() bool {
+		waited := time.Since(now)
 		view, err := s.Nodes[0].API.Volume(s.Context(), service, "data")
 		return err == nil && slices.ContainsFunc(view.Copies, func(c core.VolumeReplicaView) bool {
-			return c.State == core.ReplicaCurrent && c.Taken.After(now)
+			return c.State == core.ReplicaCurrent && c.Age > 0 && c.Age.Std() < waited
 		})
 	})
 }

@@ -111,7 +111,8 @@ func checkRename(r state.Reader, id string, old, target *core.Volume) error {
 		return core.Errorf(core.CodeUnsupported, "volume %s has the source %s, which instar does not move", id, old.Source).
 			WithObject(core.KindVolume, id).WithHint("declare the same source in the new volume")
 	case old.IsAdopting():
-		return core.Errorf(core.CodeConflict, "volume %s has not served yet, so its data is still in %s", id, old.Adopts.Source).
+		return core.Errorf(core.CodeConflict,
+			"volume %s has not served yet, so its data is still in %s", id, old.Adopts.Source).
 			WithObject(core.KindVolume, id).WithHint("declare the same adopt in the new volume")
 	case old.Arrives != "" && state.WhyUnavailable(r, old.Node, core.NodeUnreachable) != "":
 		return core.Errorf(core.CodeConflict, "volume %s has moved to node %s, which does not answer", id, old.Node).

@@ -31,6 +31,7 @@ func (x *Exchange) serveOthers() {
 		x.send(w, r, artifactKey{r.PathValue("driver"), core.Digest(r.PathValue("digest"))})
 	})
 	x.Mesh.HandleFunc("POST "+resolvePath, x.forVoters(withDriver(x, x.resolveFor)))
+	x.Mesh.HandleFunc("POST "+imagePath, x.forVoters(withDriver(x, describeImage)))
 	x.Mesh.HandleFunc("POST "+signaturesPath, x.forVoters(withDriver(x, x.signaturesFor)))
 	x.Mesh.HandleFunc("POST "+versionsPath, x.forVoters(withDriver(x, listVersions)))
 	x.Mesh.HandleFunc("POST "+uploadPath, x.forVoters(x.pinUploadFor))

@@ -53,7 +53,8 @@ func TestAdoptionOnAFullDiskLeavesNothing(t *testing.T) {
 	t.Cleanup(func() { must(t, syscall.Unmount(disk, 0)) })
 	must(t, os.WriteFile(filepath.Join(original, "large"), make([]byte, 2<<20), 0o600))
 
-	err := volumedir.Dir(disk).Adopt(t.Context(), &core.Volume{Service: "db", Name: "data", Number: 1}, original, nil, agree)
+	vol := &core.Volume{Service: "db", Name: "data", Number: 1}
+	err := volumedir.Dir(disk).Adopt(t.Context(), vol, original, nil, agree)
 	if left, _ := os.ReadDir(filepath.Join(disk, "db", "data")); err == nil || len(left) > 0 {
 		t.Errorf("%v, and %v is left", err, left)
 	}

@@ -18,6 +18,7 @@ import (
 type SetCommands interface {
 	// Plan gets the principal and the reason of the later Apply, because policies may use them.
 	Plan(ctx context.Context, meta core.Meta, set core.Set) (core.Plan, error)
+	DescribeImages(ctx context.Context, meta core.Meta, set core.Set) (map[string]*core.Image, error)
 	Apply(ctx context.Context, meta core.Meta, set core.Set, expect map[string]uint64) (core.Applied, error)
 }
 
@@ -45,6 +46,11 @@ type applyInput struct {
 	}
 }
 
+// DescribedImages has the image of each service whose driver has images.
+type DescribedImages struct {
+	Images map[string]*core.Image `json:"images,omitempty"`
+}
+
 // Routes returns the operations.
 func (h Sets) Routes() []route.Route {
 	return []route.Route{
@@ -53,6 +59,14 @@ func (h Sets) Routes() []route.Route {
 			Summary: "Changes that applying a set would make",
 			Roles:   route.Deployers, Scope: route.InRequest, Verb: core.VerbServiceApply,
 		}, h.plan),
+		route.Write(route.Operation{
+			ID: "describe-images", Path: "POST /v1/describe-images",
+			Summary: "The ports and volumes that the images of a set declare",
+			Roles:   route.Deployers, Scope: route.InRequest, Verb: core.VerbServiceApply,
+		}, func(ctx context.Context, meta core.Meta, in *planInput) (DescribedImages, error) {
+			images, err := h.Commands.DescribeImages(ctx, meta, in.Body.Set)
+			return DescribedImages{images}, err
+		}),
 		route.Write(route.Operation{
 			ID: "apply", Path: "POST /v1/apply",
 			Summary: "Declare services; each change begins a rollout",

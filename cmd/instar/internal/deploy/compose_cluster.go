@@ -114,6 +114,9 @@ func (p *composeProject) readExisting(ctx context.Context, api *client.Client) e
 		if err != nil {
 			return err
 		}
+		if had.Project != "" && had.Project != p.result.Project {
+			return ui.Failed("service %q belongs to the project %s", service, had.Project).WithHint("choose another -name")
+		}
 
 		had.Volumes = slices.DeleteFunc(had.Volumes, func(v core.VolumeSpec) bool {
 			isStored := func(stored core.VolumeView) bool { return stored.Volume.ID() == v.ID(service) }

@@ -96,7 +96,7 @@ func allDeleted(api *client.Client, names []string) follow.Progress {
 }
 
 func pruneFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "prune", Usage: "after the rollouts, delete the services that the compose files have dropped"}
+	return &cli.BoolFlag{Name: "prune", Usage: "after the rollouts, delete the services that the files have dropped"}
 }
 
 // findDropped finds the project's services that its files do not have any more. Those of inactive profiles stay.
@@ -165,7 +165,8 @@ func (u commands) endOldUse(c *cli.Context, api *client.Client, service string, 
 			if err != nil {
 				return "", err
 			}
-			if slices.ContainsFunc(revision.Spec.Calls, func(to core.Call) bool { return slices.Contains(dropped, to.Service) }) {
+			isDropped := func(to core.Call) bool { return slices.Contains(dropped, to.Service) }
+			if slices.ContainsFunc(revision.Spec.Calls, isDropped) {
 				_, err := api.Retire(ctx, connect.Write(c), service)
 				return fmt.Sprintf("retiring revision %d of %s, which calls a dropped service", warm, service), err
 			}

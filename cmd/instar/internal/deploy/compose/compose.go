@@ -81,6 +81,7 @@ type service struct {
 	env        map[string]string // marked
 	isOneShot  bool
 	isSingle   bool
+	isEarly    bool       // its peers call it before it is healthy
 	hasData    bool       // it writes to a volume
 	tasks      []*service // one-shot services that have become its tasks
 	ports      []*port    // the best known is first
@@ -128,6 +129,7 @@ func Import(ctx context.Context, o Options) (*Result, error) {
 	}
 	c.findVolumes()
 	c.findPorts()
+	c.findPeers()
 	for _, s := range c.services {
 		c.writeService(s)
 	}

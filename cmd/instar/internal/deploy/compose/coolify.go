@@ -114,7 +114,8 @@ func (c *converter) writeCoolifyRoutes(s *service) {
 		host := cmp.Or(c.plain(r.host), r.host)
 		switch {
 		case hasMiddleware || s.isDetached():
-			c.noteBroken(at, "NO ROUTE: the service has middlewares, which may guard it, or no network of its own. Add the route")
+			c.noteBroken(at,
+				"NO ROUTE: the service has middlewares, which may guard it, or no network of its own. Add the route")
 		case c.claim(s, at, core.RouteSpec{Listen: ":80", Protocol: core.ProtocolHTTP, Host: host, Path: r.path}):
 			b := s.block.add("route", c.routeNames.take(s.name)).text("listen", ":80")
 			b.set("host", c.expression(s, r.host, quote)).text("path", r.path).text("port", s.portName(r.port))

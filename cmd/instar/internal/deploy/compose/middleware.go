@@ -121,7 +121,8 @@ func (c *converter) readGuard(r *router, name, kind string, options settings) bo
 		if options.take("usersfile") != "" || len(users) == 0 ||
 			slices.ContainsFunc(users, func(user string) bool { return !bcryptRE.MatchString(user) }) {
 			f.users.Value = ""
-			c.noteBroken(r.at, "the users of %s are not here as bcrypt hashes. Set their secret to the lines of htpasswd -nB", name)
+			c.noteBroken(r.at,
+				"the users of %s are not here as bcrypt hashes. Set their secret to the lines of htpasswd -nB", name)
 		}
 		return true
 	case "forwardauth":
@@ -196,7 +197,8 @@ func (c *converter) writeFilters(s *service, r *router, b *block, path string) {
 		if err == nil && !strings.ContainsAny(u.Hostname(), ".:") {
 			v := c.require("auth "+u.Host+u.RequestURI(), "string", f.authURL+", as the nodes reach it", "http://127.0.0.1/")
 			address = v.String()
-			c.noteBroken(r.at, "routes do not know the name %s. Give that service a tcp route on 127.0.0.1, and set %s to the URL",
+			c.noteBroken(r.at,
+				"routes do not know the name %s. Give that service a tcp route on 127.0.0.1, and set %s to the URL",
 				u.Hostname(), v.name)
 		}
 		b.add("forward_auth").set("url", address).set("copy_headers", texts(f.authHeaders))

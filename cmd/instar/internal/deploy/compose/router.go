@@ -106,8 +106,9 @@ func (c *converter) readRouters(s *service) {
 	if len(routers) == 0 {
 		c.noteBroken(s.labelKey(""), "NO ROUTE: the labels have no HTTP router with a rule. Add a route if it needs one")
 	} else if len(c.traefik.listens) == 0 {
-		c.noteBroken(s.labelKey(""), "Traefik's entry points are not in these files, so routes listen on :80 and :443 of all "+
-			"addresses. If an entry point has TLS, middlewares or a private address, add that BEFORE you apply")
+		c.noteBroken(s.labelKey(""),
+			"Traefik's entry points are not in these files, so routes listen on :80 and :443 of all "+
+				"addresses. If an entry point has TLS, middlewares or a private address, add that BEFORE you apply")
 	}
 	for _, name := range routers.sections() {
 		entryPoints := splitList(strings.ToLower(routers[name+".entrypoints"]))
@@ -235,7 +236,8 @@ func (c *converter) writeTraefikRoutes(s *service) {
 		case r.filters.isGuard && overlaps && (r.hasPriority || r.hosts[0] == ""):
 			r.refuse("it has a guard, and another route could take precedence: the host and the longest path decide")
 		case r.filters.isGuard && overlaps && r.paths[0] != "":
-			c.noteBroken(r.at, "the guard covers %s and what is below it, but not %[1]s.php or /%[1]s. Another route may get those",
+			c.noteBroken(r.at,
+				"the guard covers %s and what is below it, but not %[1]s.php or /%[1]s. Another route may get those",
 				r.paths[0])
 		case r.hasPriority:
 			c.note(r.at, "its priority is not converted: the route with the host and the longest path gets a request")

@@ -27,10 +27,10 @@ func (c *converter) writeService(s *service) {
 	c.writeContainer(s)
 	writeResources(s)
 	for _, p := range s.ports {
-		s.block.add("port", p.name).set("number", strconv.Itoa(p.number))
+		s.block.add("port", p.name).set("number", strconv.Itoa(p.number)).flag("early", s.isEarly)
 	}
 	for _, number := range s.imagePorts {
-		s.block.add("port", "tcp-"+strconv.Itoa(number)).set("number", strconv.Itoa(number))
+		s.block.add("port", "tcp-"+strconv.Itoa(number)).set("number", strconv.Itoa(number)).flag("early", s.isEarly)
 	}
 	c.writeVolumes(s)
 	c.writeFiles(s)
@@ -126,7 +126,8 @@ func (c *converter) writeDeploy(s *service) {
 	for _, text := range s.Deploy.Placement.Constraints {
 		m := constraintRE.FindStringSubmatch(text)
 		if m == nil {
-			c.noteBroken(s.key("deploy", "placement", "constraints", text), "not converted: label the nodes, and add a constraint")
+			c.noteBroken(s.key("deploy",
+				"placement", "constraints", text), "not converted: label the nodes, and add a constraint")
 			continue
 		}
 		b := s.block.add("constraint").text("attribute", strings.Replace(m[1], "node.hostname", "node.name", 1))

@@ -199,7 +199,8 @@ func (c *converter) writeVolumes(s *service) {
 		}
 	}
 	if c.knownImage(s).isStore && !isWriter {
-		c.noteBroken(s.key(), "it has no volume, so its data is LOST when the instance is replaced. Add one unless it is a cache")
+		c.noteBroken(s.key(),
+			"it has no volume, so its data is LOST when the instance is replaced. Add one unless it is a cache")
 	}
 	// Compose never runs the old and the new container together, and a database would not survive that.
 	s.isSingle, s.hasData = s.isSingle || isWriter, isWriter
