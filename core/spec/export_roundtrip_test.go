@@ -55,7 +55,7 @@ func TestExportHasEveryField(t *testing.T) {
 	set, _ := sources.Evaluate(spec.Options{Schemas: testDrivers})
 	isSet := map[string]bool{ // the cluster sets these, or does not store them
 		"Artifact.Digest": true, "SecretPin.Number": true, "SecretPin.ID": true, "Call.Revision": true,
-		"RouteSpec.Link": true, "Declared.StartWithout": true, "Declared.Upload": true,
+		"RouteSpec.Link": true, "Declared.StartWithout": true, "Declared.Upload": true, "Declared.Adopt": true,
 	}
 	markFields(reflect.ValueOf(set.Services), isSet)
 	for field, ok := range isSet {

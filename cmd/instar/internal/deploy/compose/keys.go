@@ -136,7 +136,7 @@ func adviceFor(k key) string {
 			}
 		}
 	}
-	return "instar has no such setting. Check its spelling, and whether the program works without it"
+	return "instar has no such setting. Check the spelling of " + k[len(k)-1] + ", and whether the program needs it"
 }
 
 // conditionRE matches ${A:+…} and ${A:-…$B…}.
@@ -147,7 +147,7 @@ func (c *converter) noteKeys() {
 	isLeftOut := func(k key) bool { return len(k) > 1 && k[0] == "services" && c.project.Services[k[1]].Name == "" }
 	for _, k := range c.skipped {
 		if !isLeftOut(k) {
-			c.noteAt(c.entryOf(k), rankOf(k), "%s"+adviceFor(k), "not converted: ") // each advice is a kind of its own
+			c.noteAt(c.entryOf(k), rankOf(k), notConverted, adviceFor(k))
 		}
 	}
 	for name, s := range inOrder(c.project.DisabledServices) {

@@ -40,6 +40,9 @@ func (n Note) String() string {
 	return oneLine(fmt.Sprintf("%s:%d: %s: %s", n.File, n.Line, n.Key, n.Text))
 }
 
+// notConverted is the format of a note that consists of advice.
+const notConverted = "not converted: %s"
+
 // note adds a note with the rank Differs.
 func (c *converter) note(k key, format string, args ...any) {
 	c.noteAt(c.entryOf(k), Differs, format, args...)
@@ -59,7 +62,7 @@ func (c *converter) noteAt(e entry, rank Rank, format string, args ...any) {
 	n := Note{
 		File: e.file, Line: e.line, Key: e.key.String(), Text: fmt.Sprintf(format, args...), Rank: rank, kind: format,
 	}
-	if rank == Broken {
+	if rank == Broken || format == notConverted {
 		n.kind = n.Text // each has its own remedy
 	}
 	if len(e.key) > 1 && e.key[0] == "services" {
