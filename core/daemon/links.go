@@ -22,6 +22,7 @@ func (d *Daemon) openLinks() ([]datadir.Target, error) {
 	var err error
 	d.links, err = links.New(links.Config{
 		Node: d.cfg.Node, File: d.dir.File(datadir.Links), State: d.state, Targets: d.host.Targets,
+		Cluster:    d.store.ClusterID(),
 		Logger:     d.log.Named("links"),
 		IsOnDemand: d.host.IsAddressOnDemand,
 		Open: func(ctx context.Context, target string) error {

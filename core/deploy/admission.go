@@ -138,6 +138,7 @@ var rules = []rule{
 	warnOfPromises,       // the plan names what the compute driver cannot keep
 	checkCertificates,    // the traffic driver can use certificates from ACME
 	checkNeighbours,      // called services exist and allow the calls; dependencies have no circle
+	checkProjects,        // it may join its project; the plan names open ports
 	checkNotCalled,       // no service loses one that it calls
 	checkSticky,          // the traffic driver can keep clients at a revision
 	checkFilters,         // and has the settings of the routes

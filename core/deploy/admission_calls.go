@@ -57,6 +57,7 @@ func checkCall(r state.Reader, p *proposal, caller, service string) error {
 		return refused(fmt.Sprintf("declare one port in service %q, or call one of its ports http, or use "+
 			"service.%[1]s.host with service.%[1]s.ports.NAME", service),
 			"and it is not clear which of its %d ports that means", len(spec.Ports))
+	case own.Project != "" && spec.Project != "": // a name needs no declared port; see checkProjects
 	case own.HasNameFor(service) && !slices.ContainsFunc(spec.Ports, hasCalledNumber):
 		return refused(fmt.Sprintf(`declare the number that callers use in service %q, as in port "sql" { called_at = 5432 }`,
 			service), "which has no port with a number for calls by name")

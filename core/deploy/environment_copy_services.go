@@ -202,6 +202,9 @@ func (c *copier) renamed(s *core.Spec) (out core.Spec, err error) {
 		return out, err
 	}
 	out.Calls, out.ServiceValues = nil, nil // they follow from the placeholders and names
+	if out.Project != "" {
+		out.Project = c.named(out.Project)
+	}
 	for name, service := range out.Names {
 		out.Names[name] = c.called(service)
 	}

@@ -29,6 +29,9 @@ func drained(records []core.Record, off time.Duration) ([]string, error) {
 			}
 			for _, pool := range route.Pools {
 				for _, endpoint := range pool.Endpoints {
+					if endpoint.Early {
+						continue
+					}
 					if listed[endpoint.Instance] == nil {
 						listed[endpoint.Instance] = map[string]uint64{}
 					}

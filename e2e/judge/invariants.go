@@ -27,7 +27,7 @@ func Verified(records []core.Record) ([]string, error) {
 			}
 			for _, pool := range route.Pools {
 				for _, endpoint := range pool.Endpoints {
-					if !healthy[endpoint.Instance] {
+					if isEarly := endpoint.Early && route.Spec.Link != nil; !healthy[endpoint.Instance] && !isEarly {
 						broken = append(broken,
 							fmt.Sprintf("I1: record %d lists %s in route %s, which was never healthy", r.Seq, endpoint.Instance, name))
 					}
@@ -76,6 +76,9 @@ func Enough(records []core.Record) ([]string, error) {
 			service, ok := w.Services[route.Service]
 			if !ok || service.Deleting || route.Removed || service.Active == 0 {
 				continue
+			}
+			if route.Spec.Link != nil && route.Spec.Port == "" {
+				continue // it only gives a name its address
 			}
 			serving := serving(w, route)
 			if wanted := wanted(w, &service); serving < wanted {

@@ -158,9 +158,11 @@ func TestBlockedCallsAreExplained(t *testing.T) {
 		"compute \"docker\" \"local\" { endpoint = %q }\n"
 	harness.FailOn(t, os.WriteFile(config, fmt.Appendf(nil, text, filepath.Join(h.dir, "data"), engine.Endpoint), 0o600))
 	const rule = "ufw prepend allow in on docker0 from 10.178.2.0/24 to any port 20000:31999 proto tcp"
-	if found := h.findings(config, "firewall"); len(found) != 1 || found[0].Command != rule {
-		t.Errorf("before the first start: %+v", found)
+	blocked := h.findings(config, "firewall")
+	if len(blocked) != 2 || blocked[0].Command != rule {
+		t.Fatalf("before the first start: %+v", blocked)
 	}
+	h.shell(blocked[1].Command) // for projects
 	if found := h.findings(config, "docker"); len(found) != 1 ||
 		!strings.Contains(found[0].Message, "live-restore is off") {
 		t.Errorf("about the engine: %+v", found)

@@ -19,7 +19,8 @@ func (v *View) addLink() {
 	specs := make(map[int]*core.Spec, len(v.Specs))
 	for revision, s := range v.Specs {
 		specs[revision] = s
-		if slices.ContainsFunc(s.Routes, func(r core.RouteSpec) bool { return r.Link != nil }) {
+		// A worker must not stay warm because it has a name. keepsLink keeps its link.
+		if len(s.Ports) == 0 || slices.ContainsFunc(s.Routes, func(r core.RouteSpec) bool { return r.Link != nil }) {
 			continue
 		}
 		linked := *s
@@ -39,14 +40,14 @@ type linkConfig struct {
 }
 
 // LinkRoutes returns the links to the instances of a spec that callers need, the main link first. It returns none if
-// the instances have no port for that.
+// the instances have no port for that. In a project they then get a link without a port, for the address of their name.
 func LinkRoutes(service string, s *core.Spec, link *core.Link) []core.RouteSpec {
 	port := s.LinkPort()
 	if port == "" && len(s.Ports) > 0 && (link.HasPortLinks() || link.LastPort != "") { // port links need a main link
 		last := slices.IndexFunc(s.Ports, func(p core.Port) bool { return p.Name == link.LastPort })
 		port = s.Ports[max(last, 0)].Name
 	}
-	if port == "" {
+	if port == "" && (s.Project == "" || !link.Named) {
 		return nil
 	}
 	call := core.Call{Service: service, Revision: link.Revision}
@@ -144,6 +145,9 @@ func (p *planner) pinnedLinks() (links []core.Route) {
 			route := core.Route{
 				Format: core.Format, Name: spec.Name, Service: p.service.Name, Spec: spec,
 				Pools: []core.Pool{{Revision: revision, Weight: fullWeight, Endpoints: endpoints}},
+			}
+			if spec.Port == "" {
+				route.Pools = nil
 			}
 			if revision == p.service.Active { // a waiting call starts an instance of this revision only
 				route.Hold = p.holdOf(&route)

@@ -73,7 +73,9 @@ func newPlanner(v *View, now time.Time) *planner {
 	for i := range v.Routes {
 		for _, pool := range v.Routes[i].Pools {
 			for _, e := range pool.Endpoints {
-				p.listed[e.Instance] = struct{}{}
+				if !e.Early { // it has not served, and needs no drain
+					p.listed[e.Instance] = struct{}{}
+				}
 			}
 		}
 	}

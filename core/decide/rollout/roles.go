@@ -120,7 +120,7 @@ func (p *planner) hasPreview(r *core.Rollout) bool {
 	}
 	for i := range p.v.Routes {
 		for _, pool := range p.v.Routes[i].Pools {
-			if pool.Revision == r.To {
+			if pool.Revision == r.To && (pool.Preview || !isEarly(pool)) {
 				return true
 			}
 		}

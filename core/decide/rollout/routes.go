@@ -18,7 +18,7 @@ func (p *planner) planRoutes(roles map[int]role) {
 		if old != nil && !restored && isSameRoute(&old.Route, &route) {
 			continue
 		}
-		if restored && p.keepsRestoredRoutes(roles) {
+		if restored && !slices.ContainsFunc(route.Pools, isEarly) && p.keepsRestoredRoutes(roles) {
 			continue
 		}
 		route.Generation = p.v.Floor + p.v.Seq
@@ -100,6 +100,7 @@ func (p *planner) desiredRoutes(roles map[int]role) map[string]core.Route {
 	p.assignPlaneIDs(desired)
 	p.clearListeners(desired)
 	p.addUndeclared(desired)
+	p.addEarlyEndpoints(desired, noneServes)
 	return desired
 }
 
@@ -117,6 +118,9 @@ func (p *planner) addUndeclared(desired map[string]core.Route) {
 			p.wakeAt(p.now.Add(awaitEvery))
 		case p.keepsLink(&route):
 			route.Pools = nil
+			if active := p.v.spec(p.service.Active); active.Project != "" && len(active.Ports) == 0 {
+				route.Spec.Port = ""
+			}
 			route.Removed, route.Spec.Link, route.Hold = false, p.v.Link, p.holdOf(&route)
 		default:
 			route.Pools, route.Removed = nil, true
@@ -215,6 +219,9 @@ func (p *planner) markUnlisted(old, next *core.Route) {
 	}
 	for _, pool := range old.Pools {
 		for _, e := range pool.Endpoints {
+			if e.Early {
+				continue
+			}
 			i, found := p.findInstance(e.Instance)
 			if !found || listed[e.Instance] || p.v.Instances[i].Status.Phase.Over() || p.v.isNodeRemoved(&p.v.Instances[i]) {
 				continue
@@ -320,6 +327,9 @@ const maxHeldFailures = 2
 // hold requests while the route has no endpoint, but an instance may start soon: after scaling to zero, or while the
 // only instances are replaced.
 func (p *planner) holdOf(route *core.Route) *core.Hold {
+	if route.Spec.Link != nil && route.Spec.Port == "" {
+		return nil // it never gets an endpoint
+	}
 	if !p.v.canScaleToZero() && !p.exclusive || p.service.Deleting || hasEndpoints(route) || !p.canStartSoon() {
 		return nil
 	}

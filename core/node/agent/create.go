@@ -108,6 +108,9 @@ func (w *worker) createOnce(ctx context.Context) (sdk.Instance, error) {
 	if err != nil {
 		return sdk.Instance{}, err
 	}
+	if err := w.joinProject(ctx, &spec); err != nil {
+		return sdk.Instance{}, err
+	}
 	if err := w.awaitTurn(ctx); err != nil {
 		return sdk.Instance{}, err
 	}
@@ -198,7 +201,7 @@ func (w *worker) reportCreated(ctx context.Context, made sdk.Instance, version s
 	isGuarded := w.guardCreated(ctx) // before a route can know the instance
 	w.advance(core.InstanceRunning, func(s *core.InstanceStatus) {
 		s.Addresses, s.Fingerprint, s.FingerprintBy = made.Addresses, made.Fingerprint, version
-		s.Unhealthy, s.Guarded = "", isGuarded
+		s.Unhealthy, s.Guarded, s.IP = "", isGuarded, made.IP
 	})
 }
 

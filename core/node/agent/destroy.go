@@ -21,6 +21,7 @@ const (
 // created, so it does not matter where a previous daemon has crashed.
 func (w *worker) destroy(ctx context.Context, recording *archive.Recording) {
 	began, grace := time.Now(), w.grace()
+	w.leaveProject(ctx)
 	last := w.keepTaskOutput(ctx)
 	if recording != nil {
 		recording.BeforeDestroy(ctx, w.isServing())

@@ -28,8 +28,9 @@ const (
 type blockedCalls struct {
 	changed chan struct{}
 
-	reading sync.Mutex // guards read
-	read    time.Time
+	reading    sync.Mutex // guards the next two
+	read       time.Time
+	hadProject map[targetKey]bool // when it last had callers
 
 	mu      sync.Mutex
 	reasons map[targetKey]string
@@ -86,8 +87,8 @@ func (a *Agent) readFirewall(ctx context.Context, maxAge time.Duration) {
 			return
 		}
 		for key, addresses := range called {
-			for _, address := range addresses {
-				if result := rules.JudgeNeighbour(address, links.FirstPort, links.LastPort); result.Verdict == firewall.Blocked {
+			for _, result := range a.judgeCalls(rules, key, addresses) {
+				if result.Verdict == firewall.Blocked {
 					reasons[key] = fmt.Sprintf("%s on node %s blocks calls to other services; run there: %s",
 						result.Firewall, a.cfg.Node, result.Command)
 				}
@@ -103,6 +104,48 @@ func (a *Agent) readFirewall(ctx context.Context, maxAge time.Duration) {
 		default:
 		}
 	}
+}
+
+// judgeCalls judges the calls of a target's instances from the bridges that they use.
+func (a *Agent) judgeCalls(rules *firewall.Rules, key targetKey, called []netip.AddrPort) (results []firewall.Result) {
+	inside, outside := a.callersOf(key)
+	if !inside && !outside { // the failed instances are gone
+		inside = a.blocked.hadProject[key]
+	}
+	if a.blocked.hadProject == nil {
+		a.blocked.hadProject = map[targetKey]bool{}
+	}
+	a.blocked.hadProject[key] = inside
+
+	if inside {
+		result, _ := rules.JudgeBridges(sdk.ProjectBridgePrefix, called[0], links.FirstPort, links.LastPort)
+		results = append(results, result)
+	}
+	if outside || !inside {
+		for _, address := range called {
+			results = append(results, rules.JudgeNeighbour(address, links.FirstPort, links.LastPort))
+		}
+	}
+	return results
+}
+
+// callersOf reports whether a target has instances on the bridge of a project, and callers elsewhere.
+func (a *Agent) callersOf(key targetKey) (inside, outside bool) {
+	view := a.view()
+	hasBridges := slices.ContainsFunc(a.cfg.Host.Targets(), func(t core.Target) bool {
+		return key == targetKey{t.Driver, t.Name} && t.Unsupported.Projects == ""
+	})
+	for _, inst := range state.Instances.By(view, state.ByNode, a.cfg.Node) {
+		revision, _ := state.Revisions.Get(view, core.RevisionID(inst.Service, inst.Revision))
+		switch {
+		case key != targetKey{inst.Driver, inst.Target}:
+		case revision.Spec.Project != "" && hasBridges:
+			inside = true
+		case len(revision.Spec.Calls) > 0:
+			outside = true
+		}
+	}
+	return inside, outside
 }
 
 // calledAddresses returns the addresses of the links that the instances of each target call, except those on the
@@ -124,7 +167,9 @@ func (a *Agent) calledAddresses() map[targetKey][]netip.AddrPort {
 				called[key] = append(called[key], address)
 			}
 		}
-		if host, err := netip.ParseAddr(t.NodeAddress); err == nil && called[key] == nil && a.blocked.reason(key) != "" {
+		needsDNS, _ := a.callersOf(key)
+		isWatched := needsDNS || a.blocked.reason(key) != ""
+		if host, err := netip.ParseAddr(t.NodeAddress); err == nil && called[key] == nil && isWatched {
 			called[key] = []netip.AddrPort{netip.AddrPortFrom(host, links.FirstPort)}
 		}
 	}
@@ -135,7 +180,7 @@ func (a *Agent) calledAddresses() map[targetKey][]netip.AddrPort {
 func (w *worker) withBlockedCalls(ctx context.Context, failure string) string {
 	inst := w.instance()
 	revision, _ := state.Revisions.Get(w.agent.view(), core.RevisionID(inst.Service, inst.Revision))
-	if failure == "" || len(revision.Spec.Calls) == 0 {
+	if failure == "" || len(revision.Spec.Calls) == 0 && revision.Spec.Project == "" {
 		return failure
 	}
 	w.agent.readFirewall(ctx, firewallFresh)

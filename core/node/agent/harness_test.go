@@ -410,3 +410,6 @@ func (alone) IsOpen(string, string) bool            { return false }
 func (alone) NameAddress(context.Context, string, string) (netip.Addr, error) {
 	return netip.Addr{}, errNotKept
 }
+
+func (alone) Admit(context.Context, string, *core.Instance) (string, error) { return "", errNotKept }
+func (alone) UpdateSiblings(context.Context) error                          { return errNotKept }

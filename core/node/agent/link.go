@@ -23,6 +23,10 @@ type Links interface {
 	IsOpen(target, route string) bool
 	// NameAddress returns the address for the names that lead to a main link, and makes calls to it work.
 	NameAddress(ctx context.Context, target, main string) (netip.Addr, error)
+	// Admit prepares the network for an instance that is in a project or calls one, and returns its DNS server, if any.
+	Admit(ctx context.Context, nodeAddress string, inst *core.Instance) (dns string, err error)
+	// UpdateSiblings leads the ports without a link to the instances that serve now.
+	UpdateSiblings(ctx context.Context) error
 }
 
 const (

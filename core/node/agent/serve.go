@@ -44,9 +44,10 @@ func (w *worker) check(ctx context.Context) {
 		w.log.Error("the revision of an instance is not in the store; its health is not checked")
 		return
 	}
+	w.recoverIP(ctx, &revision.Spec)
 	health.Run(ctx, health.Subject{
 		Checks: revision.Spec.Health, Addresses: status.Addresses, Routes: revision.Spec.Routes,
-		Command: w.newHealthCommand(), Freezes: &w.freezes,
+		Command: w.newHealthCommand(), Freezes: &w.freezes, AllowLoopback: w.allowLoopback,
 		Last:    health.Verdict{Healthy: status.Healthy, Reason: status.Unhealthy},
 		Awaited: revision.Spec.Rollout.Strategy == core.StrategyRecreate,
 	}, w.setVerdict)

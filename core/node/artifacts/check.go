@@ -33,7 +33,7 @@ type checkAnswer struct {
 func (x *Exchange) CheckWorkload(ctx context.Context, node, service string, spec *core.Spec) error {
 	checked := core.Spec{
 		Artifact: spec.Artifact, Compute: spec.Compute, Ports: spec.Ports, Resources: spec.Resources, Volumes: spec.Volumes,
-		Names: spec.Names,
+		Names: spec.Names, Project: spec.Project,
 	}
 	if node == "" || node == x.Node {
 		return x.checkHere(ctx, service, checked)

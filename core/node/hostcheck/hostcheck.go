@@ -73,6 +73,7 @@ type checker struct {
 	check    string // that runs now
 	findings []Finding
 	bridges  []bridge // found by the checks of targets
+	projects []bridge // those of them that the bridges of projects call
 }
 
 // Run checks this machine.
@@ -84,6 +85,7 @@ func Run(ctx context.Context, node Node) []Finding {
 	}{
 		{"drivers", c.checkDrivers},
 		{"ports", c.checkPorts},
+		{"address", c.checkAddresses},
 		{"cgroups", c.checkCgroups},
 		{"clock", c.checkClock},
 		{"docker", c.checkEngines},

@@ -9,10 +9,12 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/instarhq/instar/core/node/links"
 	"github.com/instarhq/instar/core/platform/firewall"
+	"github.com/instarhq/instar/sdk"
 )
 
 // resolve returns the address of host:port. Without a host, it is 0.0.0.0.
@@ -141,6 +143,14 @@ func (c *checker) checkFirewall(ctx context.Context) {
 			c.addVerdict(result, Problem, "calls from instances of "+b.target+" to other services, at "+b.address.String())
 		}
 	}
+	for _, b := range c.projects {
+		to, status := netip.AddrPortFrom(b.address, links.FirstPort), Warning
+		result, isUsed := rules.JudgeBridges(sdk.ProjectBridgePrefix, to, links.FirstPort, links.LastPort)
+		if isUsed {
+			status = Problem
+		}
+		c.addVerdict(result, status, "the calls and the DNS of projects in "+b.target+", at "+b.address.String())
+	}
 	c.otherwiseOK("no rule of this machine is in the way")
 }
 
@@ -194,5 +204,22 @@ func (c *checker) checkNames(ctx context.Context) {
 		c.add(Warning, c.install("nftables", "nftables"), "services with names cannot run here: %v", err)
 	default:
 		c.add(Warning, "modprobe -a nft_chain_nat nft_nat nft_reject_ipv4", "services with names cannot run here: %v", err)
+	}
+}
+
+// checkAddresses warns of targets that open the ports of instances to other machines.
+func (c *checker) checkAddresses(context.Context) {
+	for _, t := range slices.Concat(c.targetsOf("docker"), c.targetsOf("process"), c.targetsOf("libvirt")) {
+		address, err := netip.ParseAddr(t.text("address"))
+		if err != nil || address.IsLoopback() {
+			continue
+		}
+
+		services := "its services"
+		if t.Driver == "docker" && strings.HasPrefix(t.text("endpoint"), "unix://") {
+			services += " without a project"
+		}
+		c.add(Warning, "", "target %s/%s: address opens all ports of %s to other machines at %s, also those without a "+
+			"route; members of the cluster do not need that", t.Driver, t.Name, services, address)
 	}
 }

@@ -134,7 +134,12 @@ func (c *checker) checkEngine(ctx context.Context, t Target, socket string) {
 		c.add(Warning, c.liveRestoreCommand(),
 			"target docker/%s: live-restore is off, so a restart of Docker stops all containers", t.Name)
 	}
+
+	known := len(c.bridges)
 	c.addBridge(t, cmp.Or(t.text("node_address"), gatewayOf(ctx, socket, network)))
+	if network != "podman" {
+		c.projects = append(c.projects, c.bridges[known:]...)
+	}
 }
 
 func (c *checker) liveRestoreCommand() string {

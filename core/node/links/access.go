@@ -2,6 +2,7 @@ package links
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 
 	"github.com/instarhq/instar/core"
@@ -17,6 +18,11 @@ type Access struct {
 	// Routes are the links that the instances at the target's address call, sorted. The others refuse all clients. nil:
 	// all links serve, on the loopback interface or while those instances are unknown.
 	Routes []string `json:"open_routes,omitzero"`
+	// Bridges has the bridges of the callers for each of Routes that leads into a project. The empty name stands for
+	// callers outside of projects.
+	Bridges map[string][]string `json:"route_bridges,omitempty"`
+	// Names are the DNS servers for the instances of projects.
+	Names []NameSet `json:"names,omitempty"`
 }
 
 // Access returns who may use the links of a target.
@@ -27,7 +33,7 @@ func (l *Links) Access(target string) Access {
 	if at == nil || target == core.LinkTarget {
 		return Access{}
 	}
-	return Access{BridgeOnly: true, Routes: at.Called}
+	return Access{BridgeOnly: true, Routes: at.Called, Bridges: at.Bridges, Names: at.nameSets(target)}
 }
 
 // IsOpen reports whether the data plane of a target serves the clients of a link.
@@ -38,7 +44,7 @@ func (l *Links) IsOpen(target, route string) bool {
 	return target == core.LinkTarget || last.err == nil && slices.Contains(last.access.Routes, route)
 }
 
-// updateAccess saves which links the instances at the address of a target call.
+// updateAccess saves which links the instances at the address of a target call, and their resolvers.
 func (l *Links) updateAccess(target string, targets []core.Target) error {
 	if target == core.LinkTarget {
 		return nil
@@ -58,10 +64,14 @@ func (l *Links) updateAccess(target string, targets []core.Target) error {
 	if len(at.Users) == 0 || at.Called == nil && len(at.Ports) > 0 && state.IsFrozen(view) {
 		return nil // the links are from a version that has not saved their callers
 	}
-	at.Called = l.calledLinks(view, at, targets)
-	if before.Called != nil && slices.Equal(at.Called, before.Called) && len(at.Users) == len(before.Users) {
+
+	instances := l.instancesAt(view, at, targets)
+	at.Called, at.Bridges = calledLinks(view, at, instances), l.callerBridges(view, at, instances, targets)
+	l.updateResolvers(view, at, instances, targets)
+	if reflect.DeepEqual(*at, before) {
 		return nil
 	}
+
 	if err := durable.WriteJSON(l.cfg.File, l.saved); err != nil {
 		*at = before
 		return fmt.Errorf("listeners of the links: %w", err)
@@ -70,11 +80,24 @@ func (l *Links) updateAccess(target string, targets []core.Target) error {
 }
 
 // calledLinks returns the links that instances may call at an address, sorted and not nil.
-func (l *Links) calledLinks(view *state.View, at *listeners, targets []core.Target) []string {
+func calledLinks(view *state.View, at *listeners, instances []core.Instance) []string {
 	called := []string{}
 	if state.IsFrozen(view) { // the restored state may lack instances that run
 		called = append(called, at.Called...)
 	}
+
+	for i := range instances {
+		spec := specOf(view, &instances[i])
+		for _, call := range spec.Calls {
+			called = append(called, linksOf(view, spec, call)...)
+		}
+	}
+	slices.Sort(called)
+	return slices.Compact(called)
+}
+
+// instancesAt returns the instances that reach this node at an address.
+func (l *Links) instancesAt(view *state.View, at *listeners, targets []core.Target) (here []core.Instance) {
 	// An instance of a shared target keeps the address of this node when another node gets the lease.
 	shared := map[string]bool{}
 	for i := range targets {
@@ -93,28 +116,26 @@ func (l *Links) calledLinks(view *state.View, at *listeners, targets []core.Targ
 			continue
 		}
 		if !hasEnded(view, &inst) {
-			called = append(called, linksOf(view, specOf(view, &inst))...)
+			here = append(here, inst)
 		}
 	}
-	slices.Sort(called)
-	return slices.Compact(called)
+	return here
 }
 
-// linksOf returns the links that the instances of a spec call.
-func linksOf(view *state.View, s *core.Spec) (links []string) {
-	for _, call := range s.Calls {
-		links = append(links, call.Link())
-		for _, port := range s.CalledPorts(call.Service) {
-			links = append(links, core.PortLinkName(call.Link(), port))
-		}
-		if !s.HasNameFor(call.Service) {
-			continue
-		}
-		for name := range state.Routes.By(view, state.ByService, call.Service) {
-			main, _, ok := core.SplitNumberLink(name)
-			if ok && main == call.Link() {
-				links = append(links, name)
-			}
+// linksOf returns the links that the instances of a spec use for a call.
+func linksOf(view *state.View, s *core.Spec, call core.Call) []string {
+	links := []string{call.Link()}
+	for _, port := range s.CalledPorts(call.Service) {
+		links = append(links, core.PortLinkName(call.Link(), port))
+	}
+	if !s.HasNameFor(call.Service) {
+		return links
+	}
+
+	for name := range state.Routes.By(view, state.ByService, call.Service) {
+		main, _, ok := core.SplitNumberLink(name)
+		if ok && main == call.Link() {
+			links = append(links, name)
 		}
 	}
 	return links

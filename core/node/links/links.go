@@ -45,6 +45,7 @@ const (
 // Config is what Links needs.
 type Config struct {
 	Node    string
+	Cluster string // its id
 	File    string // where the listeners are saved
 	State   *state.State
 	Targets func() []core.Target // of this node
@@ -59,6 +60,8 @@ type Config struct {
 type Links struct {
 	cfg   Config
 	table table
+
+	opening sync.Mutex // held while a target is opened; before mu
 
 	mu    sync.Mutex
 	saved map[string]*listeners // by target
@@ -85,6 +88,10 @@ type listeners struct {
 	OnDemand bool `json:"on_demand,omitempty"`
 	// Called is Access.Routes.
 	Called []string `json:"called,omitzero"`
+	// Bridges is Access.Bridges.
+	Bridges   map[string][]string `json:"bridges,omitempty"`
+	Resolvers map[string]resolver `json:"resolvers,omitempty"` // by resolverKey
+	Siblings  map[string]sibling  `json:"siblings,omitempty"`  // by main link
 	// Table is the node's table for names, at core.LinkTarget. It is saved before the table is written.
 	Table string `json:"table,omitempty"`
 }
@@ -137,6 +144,7 @@ func (l *Links) Run(ctx context.Context) error {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
 	for due := true; ; {
+		needed = needed || l.hasProjects()
 		if needed && due {
 			l.openTargets(ctx, warned)
 		}
@@ -203,6 +211,9 @@ func (l *Links) hostOf(target string) string {
 
 // openTarget opens the target for an address, or configures it again if its access has changed.
 func (l *Links) openTarget(ctx context.Context, nodeAddress string, targets []core.Target) error {
+	l.opening.Lock()
+	defer l.opening.Unlock()
+
 	name, host := Target(nodeAddress), cmp.Or(nodeAddress, loopback)
 	l.mu.Lock()
 	last, open := l.attempts[name]
@@ -260,6 +271,11 @@ func tryListen(host string, port int) error {
 		return err
 	}
 	return listener.Close()
+}
+
+func isFreeForUDP(host string, port int) bool {
+	conn, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.ParseIP(host), Port: port})
+	return err == nil && conn.Close() == nil
 }
 
 func (l *Links) addTarget(name, host string) {
@@ -331,6 +347,9 @@ func (l *Links) freePort(at *listeners, name string, after int) int {
 		for _, port := range other.Ports {
 			taken[port] = true
 		}
+		for _, r := range other.Resolvers {
+			taken[r.Port] = true
+		}
 	}
 	host := at.Host
 	if checkLocal(host) != nil {
@@ -339,7 +358,7 @@ func (l *Links) freePort(at *listeners, name string, after int) int {
 	first := int(crc32.ChecksumIEEE([]byte(l.cfg.Node+"/"+name)) % ports)
 	for i := range ports {
 		port := FirstPort + (first+i)%ports
-		if !taken[port] && tryListen(host, port) == nil {
+		if !taken[port] && tryListen(host, port) == nil && isFreeForUDP(host, port) {
 			return port
 		}
 	}

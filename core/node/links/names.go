@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io/fs"
+	"maps"
 	"net/netip"
 	"sync"
 	"time"
@@ -23,6 +24,8 @@ type table struct {
 	mu      sync.Mutex // held while nft runs; before Links.mu
 	written string     // the latest definition
 	listed  string     // what nft has listed after that
+
+	siblings map[netip.Addr]netip.Addr // the siblingAddresses that all UDP flows follow
 }
 
 // NameAddress returns the address for the names that lead to a main link at a target. When it returns, the kernel
@@ -58,20 +61,29 @@ func (l *Links) addressOf(target, main string) (netip.Addr, error) {
 	return address, nil
 }
 
-// keepTable keeps the table while instances of this node have names, until ctx ends. A firewall that loads its rules
-// may remove it at any time.
+// keepTable keeps the table while instances of this node have names or projects, until ctx ends. A firewall that loads
+// its rules may remove it at any time.
 func (l *Links) keepTable(ctx context.Context) {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
-	for warned := false; ; {
-		err := l.updateTable(ctx)
+	watch := l.cfg.State.Watch(core.KindService, core.KindInstance, core.KindInstanceStatus)
+	defer watch.Stop()
+
+	for update, warned := l.updateTable, false; ; {
+		err := update(ctx)
 		if err != nil && !warned && ctx.Err() == nil {
 			l.cfg.Logger.Warn("instances may not reach other services by their names", "error", err)
 		}
 		warned = err != nil
+
 		select {
 		case <-tick.C:
+			update = l.updateTable
 		case <-l.table.changed:
+			update = l.updateTable
+		case <-watch.Changed():
+			watch.Take()
+			update = l.UpdateSiblings
 		case <-ctx.Done():
 			return
 		}
@@ -86,8 +98,9 @@ func (l *Links) updateTable(ctx context.Context) error {
 	switch {
 	case name == "":
 		return nil
-	case state.IsFrozen(view) || l.hasNames(view): // the restored state may lack instances that run
-		return l.writeTable(ctx)
+	case state.IsFrozen(view), l.hasNames(view), l.hasProjects(): // the restored state may lack instances that run
+		_, err := l.updateSiblings()
+		return errors.Join(err, l.writeTable(ctx))
 	}
 	_, err := nft(ctx, deletion(name))
 	if err != nil {
@@ -122,7 +135,7 @@ func (l *Links) writeTable(ctx context.Context) error {
 		}
 	}
 	l.mu.Lock()
-	wanted := definition(name, l.saved)
+	wanted, siblings := definition(name, l.saved), siblingAddresses(l.saved)
 	l.mu.Unlock()
 	list := "list table ip " + name + "\n"
 	if wanted == l.table.written {
@@ -138,6 +151,13 @@ func (l *Links) writeTable(ctx context.Context) error {
 	}
 	l.table.written = wanted
 	l.table.listed, _ = nft(ctx, list) // after an error, the next look writes the table again
+
+	if len(siblings) > 0 && !maps.Equal(siblings, l.table.siblings) {
+		if err := forgetFlows(siblings); err != nil {
+			l.cfg.Logger.Warn("open UDP sockets may still send to replaced instances", "error", err)
+		}
+	}
+	l.table.siblings = siblings
 	return nil
 }
 

@@ -59,6 +59,32 @@ const tableFormat = `table ip %s {
 }
 `
 
+// projectFormat adds the rules for the bridge of a project to a table.
+//
+// New connections must come from the bridge, or go to a port that the engine publishes. Before version 28, Docker also
+// translates packets for 127.0.0.1 that a neighbour sends. Without the masquerade, a sibling would answer directly, and
+// the caller would not know the sender.
+const projectFormat = `table ip %[1]s {
+	chain projects {
+		type filter hook forward priority -10
+		oifname %[2]q iifname != %[2]q jump outsiders
+	}
+	chain siblings {
+		type nat hook postrouting priority 90
+		oifname %[2]q ct original ip daddr %[3]s masquerade
+	}
+}
+`
+
+const outsidersFormat = `table ip %s {
+	chain outsiders {
+		ct state established,related accept
+		ct status dnat ct original ip daddr != { 127.0.0.0/8, %s } accept
+		drop
+	}
+}
+`
+
 // deletion returns the commands that delete a table, also if it does not exist.
 func deletion(table string) string {
 	return fmt.Sprintf("add table ip %[1]s\ndelete table ip %[1]s\n", table)
@@ -79,8 +105,43 @@ func definition(table string, targets map[string]*listeners) string {
 					nameAddress(target, at.Ports[main]), number, at.Host, at.Ports[link])
 			}
 		}
+		rules.WriteString(projectTranslations(target, at))
 	}
-	return deletion(table) + fmt.Sprintf(tableFormat, table, &local, &bridged, loopbackNames, bridgeNames)
+	return deletion(table) + fmt.Sprintf(tableFormat, table, &local, &bridged, loopbackNames, bridgeNames) +
+		isolation(table, targets)
+}
+
+// projectTranslations returns the rules for DNS, and for the ports that the rules of links have left.
+func projectTranslations(target string, at *listeners) string {
+	var rules strings.Builder
+	for _, key := range slices.Sorted(maps.Keys(at.Resolvers)) {
+		r := at.Resolvers[key]
+		for _, protocol := range []string{"udp", "tcp"} {
+			fmt.Fprintf(&rules, "\t\tiifname %q ip daddr %s %s dport 53 dnat to %s:%d\n",
+				r.Bridge, nameAddress(target, r.Port), protocol, at.Host, r.Port)
+		}
+	}
+
+	for _, link := range slices.Sorted(maps.Keys(at.Siblings)) {
+		if s, port := at.Siblings[link], at.Ports[link]; port != 0 {
+			fmt.Fprintf(&rules, "\t\tiifname %q ip daddr %s dnat to %s\n", s.Bridge, nameAddress(target, port), s.IP)
+		}
+	}
+	return rules.String()
+}
+
+// isolation returns the commands that add the rules for the bridges of projects to a table.
+func isolation(table string, targets map[string]*listeners) string {
+	var commands []string
+	for _, at := range targets {
+		for _, r := range at.Resolvers {
+			commands = append(commands, fmt.Sprintf(projectFormat, table, r.Bridge, bridgeNames))
+		}
+	}
+	if len(commands) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(outsidersFormat, table, bridgeNames) + strings.Join(union(commands), "")
 }
 
 func isIPv4(host string) bool {
@@ -112,15 +173,23 @@ var (
 	ErrNoNFT   = errors.New("the program nft of the package nftables is missing")
 )
 
-// CheckNames returns why names cannot work on this machine. It changes nothing.
-func CheckNames(ctx context.Context) error {
+// CanWriteTable returns one of the common reasons, or nil. It runs no program.
+func CanWriteTable() error {
 	if os.Geteuid() != 0 {
 		return ErrNotRoot
 	}
-	example := &listeners{Host: loopback, Ports: map[string]int{"db": FirstPort, core.NumberLinkName("db", 1): LastPort}}
-	_, err := nft(ctx, definition("instar-check", map[string]*listeners{core.LinkTarget: example}), "--check")
-	if errors.Is(err, exec.ErrNotFound) {
+	if _, err := exec.LookPath("nft"); err != nil {
 		return ErrNoNFT
 	}
+	return nil
+}
+
+// CheckNames returns why names cannot work on this machine. It changes nothing.
+func CheckNames(ctx context.Context) error {
+	if err := CanWriteTable(); err != nil {
+		return err
+	}
+	example := &listeners{Host: loopback, Ports: map[string]int{"db": FirstPort, core.NumberLinkName("db", 1): LastPort}}
+	_, err := nft(ctx, definition("instar-check", map[string]*listeners{core.LinkTarget: example}), "--check")
 	return err
 }

@@ -61,7 +61,7 @@ func healthRisks(v *state.View, now time.Time) (out []core.Risk) {
 			failures = nil // serviceRisks or replicaRisks names the node, with a better remedy
 		}
 		out = append(out, slices.Concat(failures, h.driftRisks(now), rolloutRisks(v, &svc, now),
-			volumeSnapshotRisks(v, name))...)
+			volumeSnapshotRisks(v, name), loopbackRisks(v, &svc), siblingRisks(v, &svc))...)
 	}
 	return append(out, calleeRisks(v, down)...)
 }

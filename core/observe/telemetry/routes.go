@@ -31,6 +31,9 @@ func (o output) addRoutes(view *state.View) {
 		}
 	}
 	for name, route := range state.Routes.All(view) {
+		if route.Spec.Link != nil && route.Spec.Port == "" {
+			continue // it only gives a name its address, and never has endpoints
+		}
 		endpoints := 0
 		for i := range route.Pools {
 			if route.Pools[i].Weight > 0 {

@@ -21,24 +21,28 @@ func (t *table) open(chain string, visits []visit, c Connection, o Opening) (nam
 		if from == "" {
 			from = "any"
 		}
-		return "ufw", fmt.Sprintf("ufw prepend allow in%s from %s to any port %s proto tcp",
-			optional(" on %s", o.Interface), from, o.ports(":"))
+		return "ufw", fmt.Sprintf("ufw prepend allow in%s from %s to any port %s proto %s",
+			optional(" on %s", o.Interface), from, o.ports(":"), c.protocol())
 	case t.name == "firewalld", t.chains["INPUT_ZONES"] != nil:
-		add := "--add-port=" + o.ports("-") + "/tcp"
+		add := "--add-port=" + o.ports("-") + "/" + c.protocol()
 		if from != "" {
 			version := map[string]string{"ip": "ipv4", "ip6": "ipv6"}[family]
-			add = fmt.Sprintf("--add-rich-rule='rule family=%s source address=%s port port=%s protocol=tcp accept'",
-				version, from, o.ports("-"))
+			add = fmt.Sprintf("--add-rich-rule='rule family=%s source address=%s port port=%s protocol=%s accept'",
+				version, from, o.ports("-"), c.protocol())
 		}
 		// Not --reload: it drops the rules that Podman has added for its running containers.
 		return "firewalld", fmt.Sprintf("firewall-cmd%[1]s %[2]s && firewall-cmd --permanent%[1]s %[2]s",
 			firewalldScope(visits, c), add)
 	case t.program == "nft":
-		return "nftables", fmt.Sprintf("nft insert rule %s %s %s%s%s tcp dport %s accept",
-			t.family, t.name, chain, optional(" iifname %s", o.Interface), optional(" "+family+" saddr %s", from), o.ports("-"))
+		if prefix, isPrefix := strings.CutSuffix(o.Interface, "+"); isPrefix {
+			o.Interface = `'"` + prefix + `*"'`
+		}
+		return "nftables", fmt.Sprintf("nft insert rule %s %s %s%s%s %s dport %s accept",
+			t.family, t.name, chain, optional(" iifname %s", o.Interface), optional(" "+family+" saddr %s", from),
+			c.protocol(), o.ports("-"))
 	}
-	return "iptables", fmt.Sprintf("%s -I INPUT%s%s -p tcp --dport %s -j ACCEPT",
-		t.program, optional(" -i %s", o.Interface), optional(" -s %s", from), o.ports(":"))
+	return "iptables", fmt.Sprintf("%s -I INPUT%s%s -p %s --dport %s -j ACCEPT",
+		t.program, optional(" -i %s", o.Interface), optional(" -s %s", from), c.protocol(), o.ports(":"))
 }
 
 // firewalldScope returns the option of firewall-cmd that names the policy or the zone which blocks a connection. A

@@ -1,4 +1,4 @@
-// Package firewall reads the packet filter of this machine, and tells whether it lets a new TCP connection in. It sends
+// Package firewall reads the packet filter of this machine, and tells whether it lets a new connection in. It sends
 // no packet and changes no rule. It reads the rules in the kernel, so the answer does not depend on the program that
 // wrote them.
 package firewall
@@ -16,11 +16,24 @@ import (
 	"strings"
 )
 
-// Connection is a new TCP connection to this machine.
+// Connection is a new connection to this machine.
 type Connection struct {
 	Interface string     // on which it arrives; empty: unknown
 	From      netip.Addr // zero: unknown
 	To        netip.AddrPort
+	IsUDP     bool // otherwise it is TCP
+}
+
+func (c Connection) protocol() string {
+	if c.IsUDP {
+		return "udp"
+	}
+	return "tcp"
+}
+
+// hasProtocol compares its protocol with a name or a number.
+func (c Connection) hasProtocol(value string) bool {
+	return value == c.protocol() || map[string]string{"6": "tcp", "17": "udp"}[value] == c.protocol()
 }
 
 // Verdict is what a firewall does with a connection. Greater values are worse.
@@ -181,7 +194,7 @@ func output(ctx context.Context, program string, args ...string) ([]byte, error)
 
 // Opening describes the connections that a new rule lets in.
 type Opening struct {
-	Interface   string       // empty: all
+	Interface   string       // empty: all; a final + stands for any rest
 	From        netip.Prefix // zero: all
 	First, Last uint16       // ports
 }

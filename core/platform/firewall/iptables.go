@@ -69,7 +69,7 @@ func matchOption(option string, rest []string, c Connection) match {
 	case "-m", "--comment":
 		return yes
 	case "-p":
-		return matchIf(value == "tcp" || value == "6" || value == "all")
+		return matchIf(c.hasProtocol(value) || value == "all")
 	case "-i":
 		return matchInterface(value, "+", c.Interface)
 	case "-s":

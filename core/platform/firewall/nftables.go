@@ -137,7 +137,7 @@ func (s nftSets) compare(op string, left, right json.RawMessage, c Connection) m
 		return maybe
 	}
 	switch protocol := l.Payload.Protocol; {
-	case protocol == "", protocol == "tcp", protocol == "th", protocol == "ether":
+	case protocol == "", protocol == c.protocol(), protocol == "th", protocol == "ether":
 	case protocol == "ip" && c.To.Addr().Is4(), protocol == "ip6" && !c.To.Addr().Is4():
 	default:
 		return no
@@ -178,7 +178,7 @@ func matchField(field string, element json.RawMessage, c Connection) match {
 	case "iif", "iifname":
 		return matchInterface(value, "*", c.Interface)
 	case "l4proto", "protocol", "nexthdr":
-		return matchIf(value == "tcp" || value == "6" || value == "ip" && c.To.Addr().Is4() ||
+		return matchIf(c.hasProtocol(value) || value == "ip" && c.To.Addr().Is4() ||
 			value == "ip6" && c.To.Addr().Is6())
 	case "nfproto":
 		return matchIf((value == "ipv4") == c.To.Addr().Is4())

@@ -3,6 +3,7 @@ package process
 import (
 	"context"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -37,6 +38,9 @@ func (t *target) health() sdk.Health {
 			"isolation":  "mount namespace for each instance",
 			"port_range": t.settings().PortRange.String(),
 		},
+	}
+	if address := string(t.settings().Address); !net.ParseIP(address).IsLoopback() {
+		h.Attributes[sdk.OpenAddress] = address
 	}
 	if !t.view.isAvailable() {
 		h.Attributes["isolation"] = "file permissions only: " + t.view.reason

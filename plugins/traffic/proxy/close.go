@@ -14,6 +14,7 @@ func (d *Driver) Close(ctx context.Context) error {
 	if first && inCharge {
 		// From here on, another process can start from the state on disk.
 		d.server.Retire()
+		d.names.Serve(nil)
 		_ = d.control.Close()
 		_ = d.lock.Release()
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/instarhq/instar/plugins/traffic/proxy/front"
 	"github.com/instarhq/instar/plugins/traffic/proxy/handover"
+	"github.com/instarhq/instar/plugins/traffic/proxy/names"
 	"github.com/instarhq/instar/plugins/traffic/proxy/route"
 	"github.com/instarhq/instar/plugins/traffic/proxy/state"
 	"github.com/instarhq/instar/sdk"
@@ -35,6 +36,7 @@ var (
 type Driver struct {
 	logger hclog.Logger
 	server *front.Server
+	names  *names.Server
 	exit   func() // ends the process, after another one has taken over and this one has drained
 	probes watch.Health
 
@@ -82,6 +84,7 @@ func New(options ...Option) *Driver {
 		o(d)
 	}
 	d.server = front.NewServer(d.logger)
+	d.names = names.NewServer(names.SystemResolvers, d.probes.Changed)
 	// Only if the daemon has launched it: a program that is started by hand must not take over from the running driver.
 	launched := os.Getenv(wire.Handshake.MagicCookieKey) == wire.Handshake.MagicCookieValue
 	if dir := os.Getenv(EnvStateDir); dir != "" && launched {
@@ -134,6 +137,7 @@ func (d *Driver) Configure(_ context.Context, req sdk.ConfigureRequest) error {
 		return err
 	}
 	d.server.Set(settings)
+	d.names.Serve(settings.Names)
 	d.setLeaving(&settings)
 	return nil
 }

@@ -146,6 +146,9 @@ func (d *Driver) health() sdk.Health {
 			reasons = append(reasons, fmt.Sprintf("listener %s: %v", address, p.err))
 		}
 	}
+	if err := d.names.Err(); err != nil {
+		reasons = append(reasons, err.Error())
+	}
 	slices.Sort(reasons)
 	h.Reason = strings.Join(reasons, "; ")
 	if h.Reason != "" {

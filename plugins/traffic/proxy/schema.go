@@ -9,6 +9,7 @@ import (
 	"github.com/instarhq/instar/plugins/traffic/accesslog"
 	"github.com/instarhq/instar/plugins/traffic/proxy/filter"
 	"github.com/instarhq/instar/plugins/traffic/proxy/front"
+	"github.com/instarhq/instar/plugins/traffic/proxy/names"
 	"github.com/instarhq/instar/plugins/traffic/proxy/route"
 	"github.com/instarhq/instar/plugins/traffic/trusted"
 	"github.com/instarhq/instar/sdk"
@@ -72,6 +73,17 @@ var targetSchema = sdk.Schema{
 			"routes must have no host " +
 			"and no path. instard sets it for calls between services.",
 	},
+	{
+		Name: "route_bridges", Type: cty.Map(cty.List(cty.String)),
+		Doc: "For some of open_routes, the bridges of projects whose clients they serve. An empty name stands for " +
+			"clients outside of projects. instard sets it for calls between services.",
+	},
+	{
+		Name: "names", Type: cty.List(cty.Object(map[string]cty.Type{
+			"listen": cty.String, "bridge": cty.String, "hosts": cty.Map(cty.String), "own": cty.List(cty.String),
+		})),
+		Doc: "DNS servers for the containers on a bridge. instard sets it for projects.",
+	},
 }
 
 var routeSchema = sdk.Schema{
@@ -125,6 +137,9 @@ type targetConfig struct {
 	Leaving           bool     `json:"leaving"`
 	BridgeOnly        bool     `json:"bridge_only"`
 	OpenRoutes        []string `json:"open_routes"`
+
+	RouteBridges map[string][]string `json:"route_bridges"`
+	Names        []names.Set         `json:"names"`
 }
 
 func decodeTarget(config json.RawMessage) (front.Settings, error) {
@@ -137,7 +152,8 @@ func decodeTarget(config json.RawMessage) (front.Settings, error) {
 		return s, sdk.InvalidConfig("max_connections", "%d: it must be at least 1", c.MaxConnections)
 	}
 	s.MaxConnections = c.MaxConnections
-	s.Access = front.Access{BridgeOnly: c.BridgeOnly, Routes: c.OpenRoutes}
+	s.Access = front.Access{BridgeOnly: c.BridgeOnly, Routes: c.OpenRoutes, Bridges: c.RouteBridges}
+	s.Names = c.Names
 	s.AccessLog = c.AccessLog
 	err := accesslog.CheckPath(c.AccessLog)
 	if err != nil {

@@ -112,6 +112,7 @@ func (d *Driver) loadState(s state.State) {
 	if s.Configure != nil {
 		if settings, err := decodeTarget(s.Configure.Config); err == nil {
 			d.server.Set(settings)
+			d.names.Serve(settings.Names)
 		} else {
 			d.logger.Error("the stored configuration is not valid for this version; using defaults until Configure",
 				"error", err)
@@ -271,6 +272,7 @@ func (d *Driver) abortTakeOver() {
 	d.listeners = make(map[string]*listenState)
 	d.routes = make(map[string]*route.Route)
 	d.state = state.New()
+	d.names.Serve(nil)
 	d.server.CloseAll()
 	d.server = front.NewServer(d.logger)
 }

@@ -82,6 +82,7 @@ func (d *Driver) handOver(link *handover.Link) error {
 	}
 	d.superseded = true
 	d.server.Retire()
+	d.names.Serve(nil)
 	_ = d.control.Close()
 	_ = d.lock.Release()
 	d.probes.Changed()

@@ -22,6 +22,8 @@ type Subject struct {
 	Last    Verdict  // the verdict that was reported before a restart, or zero
 	Awaited bool     // requests wait for it, so it is probed often until a probe passes
 	Freezes *Freezes // nil: it is never frozen
+	// AllowLoopback returns the prober for a check with that attribute.
+	AllowLoopback func(port string, probe Prober) Prober
 }
 
 // Run performs the checks of an instance until ctx ends. It calls changed with every new verdict, one call at a time.
@@ -59,6 +61,9 @@ func runCheck(ctx context.Context, check core.HealthCheck, subject Subject, chan
 	if err != nil {
 		changed(Verdict{Reason: err.Error()})
 		return
+	}
+	if check.AllowLoopback {
+		probe = subject.AllowLoopback(check.Port, probe)
 	}
 	m := NewMachine(check, subject.Last, time.Now())
 	m.awaited = subject.Awaited

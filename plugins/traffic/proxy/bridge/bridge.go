@@ -9,9 +9,12 @@ package bridge
 import (
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/instarhq/instar/sdk"
 )
 
 const (
@@ -23,6 +26,7 @@ const (
 
 // network is an address of a private bridge: one whose ports lead only to containers or virtual machines.
 type network struct {
+	name     string
 	prefix   netip.Prefix // with the address of this machine
 	machines bool         // of virtual machines
 }
@@ -42,14 +46,18 @@ type Guard struct {
 // Admits reports whether a client may use a local address. If the address is on a private bridge, the client must be on
 // a private bridge of the same kind, or on this machine. Other addresses admit all clients: they are for instances on
 // other machines, whose addresses are unknown.
-func (g *Guard) Admits(local, client netip.Addr) (bool, error) {
+//
+// Unless bridges is nil, the client must also be on one of them, or on this machine. The empty name stands for all
+// places but the bridges of projects.
+func (g *Guard) Admits(local, client netip.Addr, bridges []string) (bool, error) {
 	local, client = local.Unmap().WithZone(""), client.Unmap().WithZone("")
+	admits := func(s *snapshot) bool { return s.admits(local, client) && s.isOn(bridges, local, client) }
 	now := time.Now()
-	if s := g.latest.Load(); s != nil && now.Sub(s.at) < maxAge && s.admits(local, client) {
+	if s := g.latest.Load(); s != nil && now.Sub(s.at) < maxAge && admits(s) {
 		return true, nil
 	}
 	s, err := g.readSince(now) // an engine may have created the client's bridge a moment ago
-	return err == nil && s.admits(local, client), err
+	return err == nil && admits(s), err
 }
 
 // readSince returns a snapshot that is not older than a time.
@@ -80,4 +88,18 @@ func (s *snapshot) admits(local, client netip.Addr) bool {
 	return slices.ContainsFunc(s.networks, func(n network) bool {
 		return n.machines == s.networks[own].machines && n.prefix.Contains(client)
 	})
+}
+
+func (s *snapshot) isOn(bridges []string, local, client netip.Addr) bool {
+	if bridges == nil || client == local || client.IsLoopback() {
+		return true
+	}
+
+	name := ""
+	for _, n := range s.networks {
+		if n.prefix.Contains(client) && strings.HasPrefix(n.name, sdk.ProjectBridgePrefix) {
+			name = n.name
+		}
+	}
+	return slices.Contains(bridges, name)
 }

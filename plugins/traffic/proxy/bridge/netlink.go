@@ -12,6 +12,7 @@ import (
 
 // device is a network interface.
 type device struct {
+	name     string
 	kind     string // "bridge", "veth", "tun"; empty for hardware
 	master   uint32 // the index of its bridge; 0: none
 	public   bool   // one of its ports leads to other machines
@@ -30,7 +31,9 @@ func readNetworks() ([]network, error) {
 		address, ok := netip.AddrFromSlice(attribute(attributes, unix.IFA_ADDRESS))
 		// Each interface has the same link-local network, so such an address does not say where a client is.
 		if ok && d != nil && d.kind == "bridge" && !d.public && (address.Is4() || !address.IsLinkLocalUnicast()) {
-			networks = append(networks, network{prefix: netip.PrefixFrom(address, int(header[1])), machines: d.machines})
+			networks = append(networks, network{
+				name: d.name, prefix: netip.PrefixFrom(address, int(header[1])), machines: d.machines,
+			})
 		}
 	})
 	if err != nil {
@@ -45,6 +48,7 @@ func readDevices() (map[uint32]*device, error) {
 	err := dump(unix.RTM_GETLINK, unix.RTM_NEWLINK, unix.SizeofIfInfomsg, func(header, attributes []byte) {
 		kind := attribute(attribute(attributes, unix.IFLA_LINKINFO), unix.IFLA_INFO_KIND)
 		d := &device{kind: strings.TrimSuffix(string(kind), "\x00")}
+		d.name = unix.ByteSliceToString(attribute(attributes, unix.IFLA_IFNAME))
 		if master := attribute(attributes, unix.IFLA_MASTER); len(master) == 4 {
 			d.master = binary.NativeEndian.Uint32(master)
 		}

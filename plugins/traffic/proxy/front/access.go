@@ -12,11 +12,13 @@ import (
 type Access struct {
 	BridgeOnly bool     // see bridge.Guard
 	Routes     []string // a listener serves only if its route without host and path is one of them; nil: all serve
+	// Bridges has, for some of Routes, the only bridges whose clients it serves. It needs BridgeOnly.
+	Bridges map[string][]string
 }
 
 var (
 	errClosedRoute = errors.New("no instance that uses this address calls the service")
-	errOutside     = errors.New("the client is not on a bridge of this machine")
+	errOutside     = errors.New("the client is not on a bridge of this machine that may call the service")
 )
 
 // refusalLogEvery limits how often refusals are logged.
@@ -48,16 +50,19 @@ func (l *Listener) admit(c *client, rules *Rules) bool {
 
 func (l *Listener) checkAccess(c *client, rules *Rules) error {
 	access := &l.server.settings.Load().Access
+	var bridges []string
 	if access.Routes != nil {
-		if r := rules.Table.Find(nil, nil); r == nil || !slices.Contains(access.Routes, r.ID) {
+		r := rules.Table.Find(nil, nil)
+		if r == nil || !slices.Contains(access.Routes, r.ID) {
 			return errClosedRoute
 		}
+		bridges = access.Bridges[r.ID]
 	}
 	if !access.BridgeOnly {
 		return nil
 	}
 	local, client := c.LocalAddr().(*net.TCPAddr).AddrPort(), c.RemoteAddr().(*net.TCPAddr).AddrPort()
-	admitted, err := l.server.bridges.Admits(local.Addr(), client.Addr())
+	admitted, err := l.server.bridges.Admits(local.Addr(), client.Addr(), bridges)
 	if err == nil && !admitted {
 		return errOutside
 	}

@@ -3,6 +3,8 @@ package front
 import (
 	"net/netip"
 	"time"
+
+	"github.com/instarhq/instar/plugins/traffic/proxy/names"
 )
 
 // Settings hold for the whole proxy.
@@ -18,6 +20,7 @@ type Settings struct {
 	Departure       Departure
 	CheckGrace      time.Duration // how long checks fail before the listeners close
 	AccessLog       string        // the path of its file; empty: none
+	Names           []names.Set   // for DNS
 }
 
 // DefaultSettings are in force until Configure.

@@ -1,0 +1,111 @@
+package links
+
+import (
+	"encoding/binary"
+	"errors"
+	"net/netip"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// The kernel translates all packets of a flow like its first one. A client that keeps sending UDP from one socket, as
+// for statsd or syslog, would therefore stay with an instance that has ended.
+
+// Messages and attributes of linux/netfilter/nfnetlink_conntrack.h.
+const (
+	flowGet    = unix.NFNL_SUBSYS_CTNETLINK<<8 | 1
+	flowDelete = unix.NFNL_SUBSYS_CTNETLINK<<8 | 2
+
+	flowOriginal, flowReply = 1, 2
+	tupleIP, tupleProtocol  = 1, 2
+	ipSource, ipDestination = 1, 2
+	protocolNumber          = 1
+)
+
+// forgetFlows deletes the UDP flows to the addresses of names that do not lead to the current siblings.
+func forgetFlows(siblings map[netip.Addr]netip.Addr) (err error) {
+	socket, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_NETFILTER)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, unix.Close(socket)) }()
+
+	var stale []string
+	err = askConntrack(socket, flowGet, unix.NLM_F_DUMP, "", func(flow []byte) {
+		protocol := attribute(flow, flowOriginal, tupleProtocol, protocolNumber)
+		called, _ := netip.AddrFromSlice(attribute(flow, flowOriginal, tupleIP, ipDestination))
+		reached, _ := netip.AddrFromSlice(attribute(flow, flowReply, tupleIP, ipSource))
+		isUDP := len(protocol) == 1 && protocol[0] == unix.IPPROTO_UDP
+		if current, isName := siblings[called]; isUDP && isName && reached != current {
+			stale = append(stale, string(flow))
+		}
+	})
+	if err != nil {
+		return err
+	}
+
+	for _, flow := range stale {
+		err := askConntrack(socket, flowDelete, unix.NLM_F_ACK, flow, func([]byte) {})
+		if err != nil && !errors.Is(err, unix.ENOENT) {
+			return err
+		}
+	}
+	return nil
+}
+
+// askConntrack sends a request about IPv4, and calls each with the attributes of each answer.
+func askConntrack(socket int, kind, flags uint16, attributes string, each func([]byte)) error {
+	family := []byte{unix.AF_INET, unix.NFNETLINK_V0, 0, 0}
+	request, err := binary.Append(nil, binary.NativeEndian, unix.NlMsghdr{
+		Len: uint32(unix.SizeofNlMsghdr + len(family) + len(attributes)), Type: kind, Flags: unix.NLM_F_REQUEST | flags,
+	})
+	if err != nil {
+		return err
+	}
+	if _, err := unix.Write(socket, append(append(request, family...), attributes...)); err != nil {
+		return err
+	}
+
+	for buffer := make([]byte, 64<<10); ; {
+		n, err := unix.Read(socket, buffer)
+		if err != nil {
+			return err
+		}
+		messages, err := syscall.ParseNetlinkMessage(buffer[:n])
+		if err != nil {
+			return err
+		}
+
+		for _, m := range messages {
+			if m.Header.Type != unix.NLMSG_DONE && m.Header.Type != unix.NLMSG_ERROR {
+				each(m.Data[len(family):])
+				continue
+			}
+			if code := int32(binary.NativeEndian.Uint32(m.Data)); code < 0 {
+				return unix.Errno(-code)
+			}
+			return nil
+		}
+	}
+}
+
+// attribute returns the value of a nested attribute; nil if there is none.
+func attribute(list []byte, path ...uint16) []byte {
+	if len(path) == 0 {
+		return list
+	}
+
+	for len(list) >= unix.SizeofNlAttr {
+		size := int(binary.NativeEndian.Uint16(list))
+		if size < unix.SizeofNlAttr || size > len(list) {
+			break
+		}
+		if binary.NativeEndian.Uint16(list[2:])&^unix.NLA_F_NESTED == path[0] {
+			return attribute(list[unix.SizeofNlAttr:size], path[1:]...)
+		}
+		aligned := (size + unix.NLA_ALIGNTO - 1) &^ (unix.NLA_ALIGNTO - 1)
+		list = list[min(aligned, len(list)):]
+	}
+	return nil
+}
