@@ -188,7 +188,7 @@ func checkNotCalled(r state.Reader, p *proposal) error {
 				continue
 			}
 			refusal := core.Errorf(core.CodeConflict, "service %q uses the address of service %q", caller, service).
-				WithObject(core.KindService, service).WithHint("delete service %q first, or apply it without that address", caller)
+				WithObject(core.KindService, service).WithHint("%s", hintAtDeletion(r, p.deletes, caller, "address"))
 			return ExplainOldUse(r, refusal, caller, calls)
 		}
 	}

@@ -114,6 +114,9 @@ func (w *worker) createOnce(ctx context.Context) (sdk.Instance, error) {
 	if err := w.awaitTurn(ctx); err != nil {
 		return sdk.Instance{}, err
 	}
+	if err := w.copyOriginals(ctx); err != nil {
+		return sdk.Instance{}, err
+	}
 	select {
 	case w.target.creates <- struct{}{}:
 		defer func() { <-w.target.creates }()
@@ -155,9 +158,12 @@ func (w *worker) confirmVolumes(ctx context.Context, spec *sdk.InstanceSpec) (re
 		return nil, err
 	}
 	for _, v := range spec.Volumes {
-		if _, err := os.Stat(v.Source); v.Own && err != nil {
-			return nil, sdk.Unavailable(0, "the restore of its data has not ended: %w", err)
+		if _, err := os.Stat(v.Source); v.Managed && err != nil {
+			return nil, sdk.Unavailable(0, "the restore or adoption of its data has not ended: %w", err)
 		}
+	}
+	if err := w.checkForeignWriters(ctx, &revision.Spec); err != nil {
+		return nil, err
 	}
 	release, err = w.claimVolumes(ctx, view, &revision.Spec)
 	if err == nil {
