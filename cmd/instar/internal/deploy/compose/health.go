@@ -57,7 +57,7 @@ func (c *converter) writeHealth(s *service) {
 	}
 	if h == nil || h.Disable || !isValid {
 		if len(s.ports) > 0 && s.ports[0].isUsed { // otherwise requests could come before the program listens
-			s.block.add("health", "tcp").text("port", s.portName(s.ports[0].number))
+			c.writePortCheck(s, s.ports[0].number)
 		}
 		return
 	}
@@ -71,6 +71,14 @@ func (c *converter) writeHealth(s *service) {
 	}
 }
 
+// writePortCheck adds a check that the compose file does not have. A project runs under Compose although nothing can
+// reach one of its published ports. A data store may listen on its loopback interface while it creates its data.
+func (c *converter) writePortCheck(s *service, number int) {
+	isPublished := slices.ContainsFunc(s.Ports, func(p types.ServicePortConfig) bool { return int(p.Target) == number })
+	s.block.add("health", "tcp").text("port", s.portName(number)).
+		flag("allow_loopback", isPublished && !c.knownImage(s).isStore)
+}
+
 func (c *converter) healthBlock(s *service, at key, test []string) *block {
 	if len(test) == 0 {
 		return s.block.add("health", "command") // that of the image
@@ -79,7 +87,8 @@ func (c *converter) healthBlock(s *service, at key, test []string) *block {
 	// With an HTTP check, the calls of other services switch between two requests, and no connection is cut.
 	m := fetchRE.FindStringSubmatch(strings.Join(command, " "))
 	if m != nil && len(s.ports) == 1 && s.ports[0].isUsed && strconv.Itoa(s.ports[0].number) == cmp.Or(m[2], "80") {
-		return s.block.add("health", "http").text("path", m[3]).set("headers", object(map[string]string{"Host": m[1]}, quote))
+		return s.block.add("health", "http").text("port", s.portName(s.ports[0].number)).text("path", m[3]).
+			set("headers", object(map[string]string{"Host": m[1]}, quote))
 	}
 	if test[0] == "CMD-SHELL" {
 		command = append([]string{"/bin/sh", "-c"}, command...)
