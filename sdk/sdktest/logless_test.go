@@ -18,12 +18,16 @@ type logless struct {
 	sdk.VersionLister
 	sdk.WorkloadChecker
 	sdk.HealthCommander
+	sdk.ImageDescriber
+	sdk.VolumeFinder
+	sdk.Executor
 }
 
 func withoutLogs(_ sdktest.T, d sdk.Compute) sdk.Compute {
 	return &logless{
 		d, d.(sdk.ArtifactKeeper), d.(sdk.ContentReader), d.(sdk.EvidenceFinder), d.(sdk.Attacher),
 		d.(sdk.VersionLister), d.(sdk.WorkloadChecker), d.(sdk.HealthCommander),
+		d.(sdk.ImageDescriber), d.(sdk.VolumeFinder), d.(sdk.Executor),
 	}
 }
 

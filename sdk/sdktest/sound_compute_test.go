@@ -62,7 +62,7 @@ func (d *soundCompute) Describe(context.Context) (sdk.Description, error) {
 		Capabilities: []sdk.Capability{
 			sdk.CapLogs, sdk.CapUsage, sdk.CapArtifacts, sdk.CapContents, sdk.CapEvidence, sdk.CapVersions, sdk.CapCheck,
 			sdk.CapCommand, sdk.CapHealthCommand, sdk.CapExpandMounts, sdk.CapTerminal, sdk.CapSecrets, sdk.CapVolumes,
-			sdk.CapHosts,
+			sdk.CapHosts, sdk.CapProjects, sdk.CapImages, sdk.CapFindVolumes, sdk.CapExec,
 		}, Target: targetSchema, Workload: instanceSchema,
 	}), nil
 }
@@ -160,6 +160,7 @@ func (d *soundCompute) read(t thing) sdk.Instance {
 	case "shows what it was given":
 		i.Fingerprint = fmt.Sprint(t.env)
 	}
+	d.joinProject(&i, t.spec)
 	i.Drift = &sdk.Drift{}
 	if t.hand > 0 || d.is("has drifted from the beginning") {
 		i.Drift.Changes = []string{"it was changed by hand"}

@@ -118,6 +118,10 @@ var wrongCompute = []wrong{
 	{"takes any host", "hosts/invalid"},
 	{"ignores the command", "command/replaces"},
 	{"passes every health command", "health/command"},
+	{"opens the ports of a project", "project/closed"},
+	{"describes a missing image", "image/described"},
+	{"finds a missing directory", "volume/found"},
+	{"loses the status of a command", "exec/status"},
 	{"attaches to any instance", "terminal/attach"},
 	{"keeps a program running without its client", "terminal/hang-up"},
 	// What is refused.

@@ -21,6 +21,7 @@ var needs = []need{
 	{sdk.KindCompute, "-artifact", "an artifact", "", "resolve/pins resolve/wrong-checksum fetch/idempotent"},
 	{sdk.KindCompute, "-artifact", "an artifact", sdk.CapArtifacts, "artifact/export-import artifact/import-wrong"},
 	{sdk.KindCompute, "-artifact", "an artifact", sdk.CapContents, "content/read"},
+	{sdk.KindCompute, "-artifact", "an artifact", sdk.CapImages, "image/described"},
 	{sdk.KindCompute, "-artifact", "an artifact", sdk.CapEvidence, "evidence/none"},
 	{sdk.KindCompute, "-missing", "an artifact that does not exist", "", "resolve/missing-source"},
 	{sdk.KindCompute, "-missing", "an artifact that does not exist", sdk.CapVersions, "versions/missing-source"},
@@ -31,6 +32,7 @@ var needs = []need{
 	{sdk.KindCompute, "-exits", "an instance that exits", "", "create/exited destroy/exited watch/exit"},
 	{sdk.KindCompute, "-exits", "an instance that exits", sdk.CapCommand, "command/replaces"},
 	{sdk.KindCompute, "-exits", "an instance that exits", sdk.CapHealthCommand, "health/command"},
+	{sdk.KindCompute, "-exits", "an instance that exits", sdk.CapExec, "exec/status"},
 	{sdk.KindCompute, "-exits", "an instance that exits", sdk.CapTerminal, "terminal/attach"},
 	{sdk.KindCompute, "-talks", "an instance that writes lines", sdk.CapTerminal, "terminal/hang-up"},
 	{

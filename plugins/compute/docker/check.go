@@ -9,9 +9,16 @@ import (
 var _ sdk.WorkloadChecker = (*target)(nil)
 
 // CheckWorkload implements sdk.WorkloadChecker. It makes the plan that Create makes, which needs neither the engine nor
-// the image.
-func (t *target) CheckWorkload(_ context.Context, spec sdk.InstanceSpec) error {
+// the image. If the engine answers, it also checks the service's networks.
+func (t *target) CheckWorkload(ctx context.Context, spec sdk.InstanceSpec) error {
 	spec.ID = "check" // for placeholders
-	_, err := t.plan(spec)
-	return err
+	p, err := t.plan(spec)
+	if err != nil {
+		return err
+	}
+
+	if err := t.checkFurtherNetworks(ctx, p); sdk.CodeOf(err) == sdk.CodeInvalidConfig {
+		return err
+	}
+	return nil
 }

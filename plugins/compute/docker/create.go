@@ -25,6 +25,11 @@ func (t *target) Create(ctx context.Context, spec sdk.InstanceSpec) (sdk.Instanc
 
 // create finds the instance's container, or creates and starts one.
 func (t *target) create(ctx context.Context, spec sdk.InstanceSpec) (sdk.Instance, error) {
+	if spec.Project != "" || spec.DNS != "" { // the plan depends on the kind of the engine
+		if _, err := t.currentEngineInfo(ctx); err != nil {
+			return sdk.Instance{}, err
+		}
+	}
 	p, err := t.plan(spec)
 	if err != nil {
 		return sdk.Instance{}, err
@@ -120,6 +125,12 @@ func (t *target) makeInstance(ctx context.Context, p plan) (found, error) {
 		return found{}, err
 	}
 	p.body.Config.Image = image
+
+	defer t.endJoining(ctx, p)
+	if err := t.joinProject(ctx, p); err != nil {
+		return found{}, err
+	}
+
 	err = t.fillVolumes(ctx, p)
 	if err != nil {
 		return found{}, t.cleanUp(ctx, p, err)
@@ -167,7 +178,7 @@ func (t *target) makeContainer(ctx context.Context, p plan) (id string, err erro
 // prepare does the steps between create and start: those that need the image, and those for old versions of the engine.
 func (t *target) prepare(ctx context.Context, id string, p plan) error {
 	for n, name := range p.cfg.Networks {
-		if n == 0 {
+		if n == 0 && p.project.name == "" {
 			continue
 		}
 		err := t.engine.call(ctx, changeTimeout, "connect "+p.body.Name+" to network "+name,

@@ -46,6 +46,7 @@ func (t *target) removeInstance(ctx context.Context, id string, grace time.Durat
 	case err == nil:
 		err = t.stopAndRemove(ctx, c, id, grace)
 	case sdk.CodeOf(err) == sdk.CodeNotFound:
+		t.sweepNetworks(ctx) // the container may have been removed by hand
 		err = nil
 	}
 	if err != nil {
@@ -77,6 +78,7 @@ func (t *target) stopAndRemove(ctx context.Context, c found, id string, grace ti
 		return err
 	}
 	t.publishGone(c.ID) // before the engine's event arrives
+	t.leaveProject(ctx, projectOf(c.Config.Labels))
 	return nil
 }
 

@@ -81,6 +81,7 @@ func (t *target) followOnce(since time.Time) (last time.Time, err error) {
 	t.Calls.Go(func() { answered <- api.Events(ctx, client.EventsListOptions{Since: from, Filters: filters}) })
 	var stream client.EventsResult
 	r := newRefresher(t)
+	t.refresher.Store(r)
 	t.Calls.Go(func() { cancel(r.run(ctx)) })
 	r.readAll()
 	ticker := time.NewTicker(noteEvery)

@@ -10,6 +10,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/client"
+
+	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
 // fillVolumes copies the image's files, with their owners, into empty volumes that instar has created. The engine does
@@ -28,6 +30,9 @@ func (t *target) fillVolumes(ctx context.Context, p plan) error {
 	for _, v := range p.volumes {
 		if !v.Managed || !filepath.IsAbs(v.Source) || !isEmpty(v.Source) || v.ReadOnly {
 			continue
+		}
+		if err := openToAll(v.Source); err != nil {
+			return err
 		}
 		host.Mounts = append(host.Mounts, mount.Mount{
 			Type: mount.TypeVolume, Target: v.Path,
@@ -54,6 +59,16 @@ func (t *target) fillVolumes(ctx context.Context, p plan) error {
 		return err
 	}
 	return t.removeUnstarted(ctx, id)
+}
+
+// openToAll lets every user read a new volume, like one of the engine. If the image has the directory, the engine
+// replaces the mode.
+func openToAll(dir string) error {
+	info, err := os.Stat(dir)
+	if err != nil || durable.Owner(dir) != os.Geteuid() {
+		return err
+	}
+	return os.Chmod(dir, info.Mode()|0o055)
 }
 
 func isEmpty(dir string) bool {

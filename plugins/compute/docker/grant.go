@@ -33,11 +33,14 @@ func (n *nodePath) UnmarshalText(text []byte) error {
 	if last > 0 && !path.IsAbs(parts[last]) {
 		n.mode, parts = parts[last], parts[:last]
 	}
-	isInvalid := func(p string) bool { return !path.IsAbs(p) || path.Clean(p) != p || p == "/" }
+	isInvalid := func(p string) bool { return !path.IsAbs(p) || path.Clean(p) != p }
 	if len(parts) > 2 || slices.ContainsFunc(parts, isInvalid) {
 		return fmt.Errorf("%q is not valid: write PATH[:PATH-IN-CONTAINER][:MODE], with clean, absolute paths", text)
 	}
 	n.source, n.target = parts[0], parts[len(parts)-1]
+	if n.target == "/" {
+		return fmt.Errorf("%q is not valid: it needs another path in the container (example: /:/host:ro)", text)
+	}
 	return nil
 }
 
@@ -75,7 +78,46 @@ func (p *plan) grant(host *container.HostConfig, target targetConfig) error {
 			PathOnHost: d.source, PathInContainer: d.target, CgroupPermissions: cmp.Or(d.mode, "rwm"),
 		})
 	}
-	return cmp.Or(p.grantGPUs(host, target.AllowedGPUs), p.grantFiles(host, target.AllowedNodeFiles))
+	return cmp.Or(p.grantGPUs(host, target.AllowedGPUs), p.grantPrivileges(host, target), p.grantFiles(host, target))
+}
+
+// allowsPrivileges reports whether a service may be root on the machine.
+func (c targetConfig) allowsPrivileges(service string) bool {
+	return matchesAny(c.AllowedPrivileged, service)
+}
+
+// grantPrivileges adds privileged and host_namespaces.
+func (p *plan) grantPrivileges(host *container.HostConfig, target targetConfig) error {
+	const shared = "host"
+	for _, name := range p.cfg.HostNamespaces {
+		switch name {
+		case "pid":
+			host.PidMode = shared
+		case "ipc":
+			host.IpcMode = shared
+		case "uts":
+			host.UTSMode = shared
+		case "cgroup":
+			host.CgroupnsMode = shared
+		default:
+			return sdk.InvalidConfig("host_namespaces",
+				`%q is not one of pid, ipc, uts and cgroup; for the network, set networks = ["host"]`, name)
+		}
+	}
+	if host.UTSMode == shared && p.cfg.Hostname != "" {
+		return sdk.InvalidConfig("hostname", "with uts in host_namespaces, the container has the name of the machine")
+	}
+	host.Privileged = p.cfg.Privileged
+
+	const refusal = "it gives root on the machine, which the target does not allow: add %q to its allowed_privileged"
+	switch {
+	case target.allowsPrivileges(p.spec.Service):
+	case p.cfg.Privileged:
+		return sdk.InvalidConfig("privileged", refusal, p.spec.Service)
+	case len(p.cfg.HostNamespaces) > 0:
+		return sdk.InvalidConfig("host_namespaces", refusal, p.spec.Service)
+	}
+	return nil
 }
 
 func (p *plan) grantGPUs(host *container.HostConfig, allowed []string) error {
@@ -98,27 +140,40 @@ func (p *plan) grantGPUs(host *container.HostConfig, allowed []string) error {
 	return nil
 }
 
-// grantFiles accepts no patterns: a service that can write to a directory could put a link to any file there.
-func (p *plan) grantFiles(host *container.HostConfig, allowed []string) error {
+func (p *plan) grantFiles(host *container.HostConfig, target targetConfig) error {
 	for _, f := range p.cfg.NodeFiles {
-		entry := f.source
-		switch f.mode {
-		case "ro":
-			entry += ":ro"
-		case "", "rw":
-		default:
+		if !slices.Contains([]string{"", "ro", "rw"}, f.mode) {
 			return sdk.InvalidConfig("node_files", "%q is not a valid mode: use ro or rw", f.mode)
 		}
-		if !slices.Contains(allowed, entry) && !slices.Contains(allowed, f.source) {
-			return notAllowed("node_files", entry)
-		}
-		info, err := os.Stat(f.source) // the engine reports a missing file
-		if p.bind && err == nil && info.IsDir() {
-			return sdk.InvalidConfig("node_files", "%s is a directory: declare a volume with this source", f.source)
+		if err := p.checkNodeFile(f, target); err != nil {
+			return err
 		}
 		host.Mounts = append(host.Mounts, mount.Mount{
 			Type: mount.TypeBind, Source: f.source, Target: f.target, ReadOnly: f.mode == "ro",
 		})
+	}
+	return nil
+}
+
+// checkNodeFile accepts no patterns: a service that can write to a directory could put a link to any file there.
+func (p *plan) checkNodeFile(f nodePath, target targetConfig) error {
+	if target.allowsPrivileges(p.spec.Service) {
+		return nil
+	}
+
+	info, err := os.Stat(f.source) // the engine reports a missing file
+	isDirectory := p.bind && err == nil && info.IsDir()
+	if isDirectory || f.source == "/" {
+		return sdk.InvalidConfig("node_files", "%s is a directory: declare a volume with this source, or add %q to "+
+			"allowed_privileged of the target", f.source, p.spec.Service)
+	}
+
+	entry := f.source
+	if f.mode == "ro" {
+		entry += ":ro"
+	}
+	if !slices.Contains(target.AllowedNodeFiles, entry) && !slices.Contains(target.AllowedNodeFiles, f.source) {
+		return notAllowed("node_files", entry)
 	}
 	return nil
 }

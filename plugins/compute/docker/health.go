@@ -11,7 +11,6 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/instarhq/instar/sdk"
-	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 var _ sdk.HealthCommander = (*target)(nil)
@@ -148,9 +147,6 @@ func (t *target) healthCommand(ctx context.Context, c found, spec sdk.InstanceSp
 	return nil, sdk.InvalidConfig("", "the image has no HEALTHCHECK; set command in the health block")
 }
 
-// exitPause is the pause before the engine is asked again for the status of a command whose output has ended.
-var exitPause = retry.Backoff{First: 5 * time.Millisecond, Most: time.Second}
-
 // execute runs a command in a container until it ends.
 func (t *target) execute(
 	ctx context.Context, container string, command []string, started func(),
@@ -175,23 +171,13 @@ func (t *target) execute(
 	started()
 	var output sdk.HealthOutput
 	_, _ = stdcopy.StdCopy(&output, &output, stream.Reader) // the status decides
-	for pause := exitPause; ; {
-		var status client.ExecInspectResult
-		err := t.engine.call(ctx, readTimeout, "read the status of a health command",
-			func(ctx context.Context, api *client.Client) (err error) {
-				status, err = api.ExecInspect(ctx, exec.ID, client.ExecInspectOptions{})
-				return err
-			})
-		switch {
-		case err != nil:
-			return sdk.HealthResult{}, err
-		case !status.Running && status.ExitCode == 0:
-			return sdk.HealthResult{Output: output.String()}, nil
-		case !status.Running:
-			return sdk.HealthResult{Failure: fmt.Sprintf("exited with status %d", status.ExitCode), Output: output.String()}, nil
-		}
-		if err := pause.Wait(ctx); err != nil {
-			return sdk.HealthResult{}, err
-		}
+
+	code, err := t.awaitExit(ctx, exec.ID)
+	switch {
+	case err != nil:
+		return sdk.HealthResult{}, err
+	case code != 0:
+		return sdk.HealthResult{Failure: fmt.Sprintf("exited with status %d", code), Output: output.String()}, nil
 	}
+	return sdk.HealthResult{Output: output.String()}, nil
 }

@@ -75,7 +75,7 @@ func (t *target) read(ctx context.Context, c found) (sdk.Instance, error) {
 	}
 	seen.Created, _ = time.Parse(time.RFC3339Nano, c.Created) // zero if the engine returns no valid time
 	seen.State, seen.Exit = stateOf(c)
-	seen.Addresses = t.addressesOf(c)
+	seen.Addresses, seen.IP = t.addressesOf(c), projectIP(c)
 	if seen.Addresses == nil && rec.Container == c.ID {
 		seen.Addresses = maps.Clone(rec.Addresses)
 	}
@@ -92,6 +92,9 @@ func (t *target) Inspect(ctx context.Context, id string) (sdk.Instance, error) {
 	seen, err := t.read(ctx, c)
 	if c.State.Running && t.isLocal() {
 		seen.Cgroup = cgroupOf(c)
+		if !c.HostConfig.NetworkMode.IsHost() && seen.Cgroup != "" { // so the pid is one of this machine
+			seen.LoopbackPorts = loopbackPorts(c.State.Pid, portsOf(c.Config.Labels))
+		}
 	}
 	return seen, err
 }
@@ -225,6 +228,9 @@ func (t *target) addressesOf(c found) map[string]string {
 		return nil
 	}
 	address := t.engine.currentEndpoint().address.String()
+	if projectOf(c.Config.Labels).name != "" {
+		address = loopback
+	}
 	addresses := make(map[string]string, len(ports))
 	for name, number := range ports {
 		if c.HostConfig.NetworkMode.IsHost() {

@@ -21,6 +21,7 @@ const (
 	labelRevision   = labelPrefix + "revision"
 	labelDigest     = labelPrefix + "revision-digest"
 	labelNode       = labelPrefix + "node"
+	labelProject    = labelPrefix + "project"
 	labelImmutable  = labelPrefix + "immutable"
 	labelPort       = labelPrefix + "port." // and the port's name: the number inside the container
 )

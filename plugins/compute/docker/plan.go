@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"net/netip"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
@@ -27,6 +28,7 @@ type plan struct {
 	bind   bool // the mounts are files of this machine
 	// volumes with absolute paths in the container.
 	volumes []sdk.Volume
+	project project // whose network it joins; without a name: none
 	body    client.ContainerCreateOptions
 }
 
@@ -37,7 +39,7 @@ func (t *target) plan(spec sdk.InstanceSpec) (plan, error) {
 	if err := statedir.CheckID(spec.ID); err != nil {
 		return p, err
 	}
-	err := p.cfg.read(spec.Config, spec.Command, settings)
+	err := p.cfg.read(spec, settings)
 	if err != nil {
 		return p, err
 	}
@@ -110,6 +112,9 @@ func (t *target) describe(p *plan, settings targetConfig, at endpoint) error {
 	host.NanoCPUs = p.spec.Resources.CPU * 1e6
 	host.Memory = p.spec.Resources.Memory
 	host.MemorySwap = p.spec.Resources.Memory // no swap beyond the memory limit
+	if p.spec.Project != "" && t.isLocal() {
+		at.address = netip.MustParseAddr(loopback) // other nodes come through the relay
+	}
 	if p.cfg.firstNetwork() != networkHost {
 		host.PortBindings = network.PortMap{}
 		for _, number := range p.ports {
@@ -131,7 +136,8 @@ func (t *target) describe(p *plan, settings targetConfig, at endpoint) error {
 	p.body = client.ContainerCreateOptions{
 		Name: containerName(p.spec.Cluster, p.spec.ID), Config: config, HostConfig: host,
 	}
-	return cmp.Or(p.tune(config, host), p.grant(host, settings), p.publishFixed(config, host, settings))
+	return cmp.Or(p.tune(config, host), p.grant(host, settings), p.publishFixed(config, host, settings),
+		t.planProject(p, config, host))
 }
 
 func (t *target) containerConfig(p *plan) (*container.Config, error) {

@@ -36,6 +36,12 @@ func (t *target) health(ctx context.Context) sdk.Health {
 	}
 	at := t.engine.currentEndpoint()
 	h.Attributes["endpoint"], h.Attributes["address"] = at.url, at.address.String()
+	if !at.address.IsLoopback() {
+		h.Attributes[sdk.OpenAddress] = at.address.String()
+	}
+	if why := t.whyNoProjects(); why != "" {
+		h.Attributes[sdk.UnsupportedProjects] = why
+	}
 	t.mu.RLock()
 	if own := t.config.NodeAddress; own.IsValid() && own.String() != h.Attributes[sdk.NodeAddress] {
 		delete(h.Attributes, sdk.NodeAddressOnDemand)

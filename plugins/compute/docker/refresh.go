@@ -41,6 +41,16 @@ func (r *refresher) readAll() {
 	r.wakeUp()
 }
 
+// readSoon makes Watch report the changes of a container. Without a connection, the next one reads all containers.
+func (t *target) readSoon(container string) {
+	if r := t.refresher.Load(); r != nil {
+		r.mu.Lock()
+		r.pending[container] = true
+		r.mu.Unlock()
+		r.wakeUp()
+	}
+}
+
 // handleEvent processes an event.
 func (r *refresher) handleEvent(m events.Message) {
 	id := containerOf(m, r.t.clusters())

@@ -88,6 +88,11 @@ var targetSchema = sdk.Schema{
 		Name: "allowed_publish", Type: cty.List(cty.String),
 		Doc: "Ports of the machine that services may publish, such as 25, 53/udp or 10000-10100/udp.",
 	},
+	{
+		Name: "allowed_privileged", Type: cty.List(cty.String),
+		Doc: "Services that may be root on the machine, such as watch-*. They may have privileged, host_namespaces, the " +
+			"network host, and any file or directory in node_files.",
+	},
 	{Name: "log_driver", Type: cty.String, Doc: "Log driver for services without their own. Default: that of the engine."},
 	{Name: "log_options", Type: cty.Map(cty.String), Doc: "Options of log_driver."},
 }
@@ -182,6 +187,15 @@ var workloadSchema = sdk.Schema{
 		Doc: "Ports of the machine that lead to the container without a route: [IP:]PORT:PORT-IN-CONTAINER[/udp]. " +
 			"The target must allow them. Only one instance on a machine can have them.",
 	},
+	{
+		Name: "privileged", Type: cty.Bool,
+		Doc: "Give the container all capabilities and devices. The target must list the service in allowed_privileged.",
+	},
+	{
+		Name: "host_namespaces", Type: cty.List(cty.String),
+		Doc: "Namespaces that the container shares with the machine: pid, ipc, uts, cgroup. The target must list the " +
+			"service in allowed_privileged.",
+	},
 }
 
 // targetConfig is what targetSchema describes.
@@ -204,6 +218,7 @@ type targetConfig struct {
 	AllowedGPUs         []string          `json:"allowed_gpus"`
 	AllowedNodeFiles    []string          `json:"allowed_node_files"`
 	AllowedPublish      []allowedPorts    `json:"allowed_publish"`
+	AllowedPrivileged   []string          `json:"allowed_privileged"`
 	LogDriver           string            `json:"log_driver"`
 	LogOptions          map[string]string `json:"log_options"`
 }
@@ -236,4 +251,6 @@ type workloadConfig struct {
 	GPUs            []string          `json:"gpus"`
 	NodeFiles       []nodePath        `json:"node_files"`
 	Publish         []fixedPorts      `json:"publish"`
+	Privileged      bool              `json:"privileged"`
+	HostNamespaces  []string          `json:"host_namespaces"`
 }

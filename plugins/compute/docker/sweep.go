@@ -41,6 +41,7 @@ func (t *target) sweep(ctx context.Context) error {
 			}
 		}
 	}
+	t.sweepNetworks(ctx)
 	return t.sweepFolders(ctx, there)
 }
 

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -34,9 +35,12 @@ type target struct {
 	engine     engine
 	secrets    *inmemory.Folder // nil if the machine has no file system in memory
 	connection *connection
+	refresher  atomic.Pointer[refresher] // of the latest connection
 	sessions   sessions
+	networks   projectNetworks
 	checks     healthCommands
 	copies     *blobs.Store
+	configs    sync.Map     // the ports and volumes of images in registries: ocispec.ImageConfig, by pinned name
 	copying    keyed.Mutex  // held while the copy of an image is made
 	pulls      keyed.Mutex  // one pull of an image at a time
 	holding    keyed.Mutex  // held while the hold or the pinRecord of an image is set or removed

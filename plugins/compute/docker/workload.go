@@ -1,7 +1,6 @@
 package docker
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -34,13 +33,13 @@ var (
 	portNameRE = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
 )
 
-// read decodes and validates a workload configuration. command replaces the configured one unless it is empty.
-func (c *workloadConfig) read(config json.RawMessage, command []string, target targetConfig) error {
-	if err := sdk.Decode(workloadSchema, config, c); err != nil {
+// read decodes and validates a workload configuration. The command of spec replaces the configured one.
+func (c *workloadConfig) read(spec sdk.InstanceSpec, target targetConfig) error {
+	if err := sdk.Decode(workloadSchema, spec.Config, c); err != nil {
 		return err
 	}
-	if len(command) > 0 {
-		c.Command = command
+	if len(spec.Command) > 0 {
+		c.Command = spec.Command
 	}
 	if c.WorkingDir != "" && !path.IsAbs(c.WorkingDir) {
 		return sdk.InvalidConfig("working_dir", "%q is not an absolute path in the container", c.WorkingDir)
@@ -70,6 +69,9 @@ func (c *workloadConfig) read(config json.RawMessage, command []string, target t
 	}
 	if err := c.checkText(); err != nil {
 		return err
+	}
+	if target.allowsPrivileges(spec.Service) && slices.Equal(c.Networks, []string{networkHost}) {
+		return nil
 	}
 	return c.checkNetworks(target)
 }

@@ -1,0 +1,121 @@
+package docker
+
+import (
+	"context"
+	"errors"
+	"io"
+	"path"
+	"slices"
+
+	"github.com/moby/moby/api/types/network"
+	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+	"oras.land/oras-go/v2/errdef"
+	"oras.land/oras-go/v2/registry/remote/retry"
+
+	"github.com/instarhq/instar/plugins/compute/docker/blobs"
+	"github.com/instarhq/instar/sdk"
+)
+
+var _ sdk.ImageDescriber = (*target)(nil)
+
+// DescribeImage implements sdk.ImageDescriber.
+func (t *target) DescribeImage(ctx context.Context, a sdk.Artifact) (sdk.Image, error) {
+	config, err := t.imageConfig(ctx, a)
+	if err != nil {
+		return sdk.Image{}, err
+	}
+
+	ports := map[network.IPProtocol][]int{}
+	for exposed := range config.ExposedPorts {
+		numbers, err := network.ParsePortRange(exposed)
+		if err != nil {
+			continue // nothing can listen there
+		}
+		for number := max(int(numbers.Start()), 1); number <= int(numbers.End()); number++ {
+			ports[numbers.Proto()] = append(ports[numbers.Proto()], number)
+		}
+	}
+	for protocol, numbers := range ports {
+		slices.Sort(numbers)
+		ports[protocol] = slices.Compact(numbers)
+	}
+
+	var volumes []string
+	for dir := range config.Volumes {
+		volumes = append(volumes, path.Join("/", dir))
+	}
+	return sdk.Image{
+		TCPPorts: ports[network.TCP], UDPPorts: ports[network.UDP], Volumes: slices.Compact(sorted(volumes)),
+	}, nil
+}
+
+// imageConfig reads the configuration of an image from the driver's copy, the engine, or else the registry.
+func (t *target) imageConfig(ctx context.Context, a sdk.Artifact) (none ocispec.ImageConfig, _ error) {
+	if !digestRE.MatchString(a.Digest) {
+		return none, sdk.InvalidConfig("artifact.digest", "%q is not pinned: Resolve does that", a.Digest)
+	}
+	info, err := t.currentEngineInfo(ctx)
+	if err != nil {
+		return none, err
+	}
+	if d := digest.Digest(a.Digest); t.copies.Has(d) {
+		return t.copies.Blobs(d).Config(d, info.registries.platform)
+	}
+
+	s, err := parse(a.Source)
+	if err != nil {
+		return none, err
+	}
+	name, err := t.present(ctx, s, a.Digest)
+	if sdk.CodeOf(err) == sdk.CodeNotFound && s.ref != nil {
+		config, unread := t.registryConfig(ctx, s, a.Digest)
+		if sdk.CodeOf(unread) != sdk.CodeUnavailable {
+			return config, unread
+		}
+		// Only the engine may reach the image, for example through a mirror.
+		if name, err = t.fetch(ctx, a, nil); err != nil {
+			return none, unread
+		}
+	}
+	if err != nil {
+		return none, err
+	}
+
+	local, err := t.image(ctx, name)
+	if err != nil || local.Config == nil {
+		return none, err
+	}
+	return local.Config.ImageConfig, nil
+}
+
+func (t *target) registryConfig(ctx context.Context, s source, d string) (ocispec.ImageConfig, error) {
+	// Each plan asks, and Docker Hub counts each request as a pull.
+	if known, ok := t.configs.Load(s.pinned(d)); ok {
+		return known.(ocispec.ImageConfig), nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, registryTimeout)
+	defer cancel()
+	repository, platform, err := t.repository(ctx, s.ref, &retry.GenericPolicy{MaxRetry: 0})
+	if err != nil {
+		return ocispec.ImageConfig{}, err
+	}
+
+	config, err := blobs.Registry(func(blob digest.Digest, isManifest bool) (io.ReadCloser, error) {
+		fetch := repository.Blobs().FetchReference
+		if isManifest {
+			fetch = repository.FetchReference
+		}
+		_, body, err := fetch(ctx, blob.String())
+		return body, err
+	}).Config(digest.Digest(d), platform)
+	switch {
+	case err == nil:
+		t.configs.Store(s.pinned(d), ocispec.ImageConfig{ExposedPorts: config.ExposedPorts, Volumes: config.Volumes})
+		return config, nil
+	case errors.Is(err, errdef.ErrNotFound):
+		return config, sdk.NotFound("read %s from its registry: %v", s.pinned(d), err)
+	}
+	return config, sdk.Unavailable(retryAfter, "read %s from its registry: %v", s.pinned(d), err)
+}
