@@ -44,7 +44,7 @@ func (c *converter) names(s *service) map[string]string {
 	names := map[string]string{}
 	isStore := c.knownImage(s).isStore
 	for _, other := range c.services {
-		if other == s || len(other.ports) == 0 {
+		if other == s || other.isOneShot {
 			continue
 		}
 		for _, name := range c.hostNames(s, other) {
@@ -60,7 +60,13 @@ func (c *converter) names(s *service) map[string]string {
 	return names
 }
 
+// isCalledAs reports whether a sibling has a name for a service. DNS then answers it for the service itself, too.
+func (c *converter) isCalledAs(s *service, name string) bool {
+	return slices.ContainsFunc(c.services, func(other *service) bool { return c.names(other)[name] == s.name })
+}
+
 func (c *converter) writeNetwork(s *service) {
+	s.block.text("project", c.prefix)
 	switch s.NetworkMode {
 	case "", "bridge", "default":
 	case "host":
@@ -72,8 +78,8 @@ func (c *converter) writeNetwork(s *service) {
 		s.compute.set("networks", texts([]string{s.NetworkMode}))
 	default:
 		s.Scale = new(0)
-		c.note(s.key("network_mode"), "not converted: the container would have its own network, and would bypass a VPN "+
-			"of the other one. So count is 0. Call the other service by name instead of localhost, and set count")
+		c.noteBroken(s.key("network_mode"), "not converted: the container would have its own network, and would bypass "+
+			"a VPN of the other one. So count is 0. Call the other service by name instead of localhost, and set count")
 	}
 	hosts := map[string]string{}
 	for name, addresses := range inOrder(s.ExtraHosts) {
@@ -88,6 +94,7 @@ func (c *converter) writeNetwork(s *service) {
 	for _, name := range c.hostNames(s, s) { // a program that calls itself must not wait until it is healthy
 		switch {
 		case !slices.Contains(s.mentions, name) || strings.EqualFold(name, hostname):
+		case c.isCalledAs(s, name): // the engine would answer a hostname for the siblings, past the links
 		case hostname == "":
 			hostname = name
 		default:
@@ -99,12 +106,13 @@ func (c *converter) writeNetwork(s *service) {
 
 func (c *converter) noteNetworks() {
 	if len(c.project.Networks) > 1 {
-		c.note(key{"networks"}, "they decide only which names a service knows. All containers are in the engine's "+
-			"default bridge, so keep passwords in front of confidential data")
+		c.note(key{"networks"}, "they decide only which names a service knows. All containers of the project "+
+			"share one bridge, so keep passwords in front of confidential data")
 	}
 	for name, n := range inOrder(c.project.Networks) {
 		if !slices.Contains([]string{"", "bridge", "overlay"}, n.Driver) {
-			c.note(key{"networks", name, "driver"}, "not converted: create the network in the engine, and add it to networks")
+			c.noteBroken(key{"networks", name, "driver"},
+				"not converted: create the network in the engine, and add it to networks")
 		}
 	}
 }
