@@ -50,7 +50,7 @@ var (
 		describeImages, findOutsideData, sealValues,
 	}
 	stagePlan = stage{
-		planDeclaredSecrets, putFoundVolumes, planServices, checkExpected, markDropped, planEnvironments,
+		planDeclaredSecrets, putFoundVolumes, keepDerived, planServices, checkExpected, markDropped, planEnvironments,
 	}
 	stageAdmit = stage{admitPlan}
 	stageWrite = stage{putAddresses, putSignatures, beginRollouts, putReaders, checkTxSize}

@@ -23,7 +23,8 @@ const (
 	searches = 8
 )
 
-// Signatures has the signatures that were found for the artifacts of a set, by core.BillID.
+// Signatures has the signatures that were found for the artifacts of a set, by core.BillID. For a derived artifact
+// they are those of its parent.
 type Signatures map[string]*core.Signatures
 
 // FindSignatures searches the signatures of a set's artifacts. It also does so without a policy that needs them, so
@@ -54,17 +55,19 @@ func (e *Engine) searchSignatures(
 	places := make(chan struct{}, searches)
 	for i := range set.Services {
 		spec := &set.Services[i].Spec
-		id := core.BillID(spec.Compute.Driver, spec.Artifact.Digest)
-		known, is := state.Signatures.Get(view, id)
-		if out[id] != nil || spec.Artifact.Source == "" || !required && is && len(known.Found) > 0 {
+		id := core.BillID(spec.Compute.Driver, spec.Artifact.Origin().Digest)
+		known, _ := state.Signatures.Get(view, id)
+		// The source of a parent may have other content by now, or be an upload.
+		areEnough := len(known.Found) > 0 && (!required || spec.Artifact.IsDerived())
+		if out[id] != nil || spec.Artifact.Source == "" || areEnough {
 			continue
 		}
 		now := &core.Signatures{
-			Format: core.Format, Driver: spec.Compute.Driver, Digest: spec.Artifact.Digest,
+			Format: core.Format, Driver: spec.Compute.Driver, Digest: spec.Artifact.Origin().Digest,
 			Source: spec.Artifact.Source, At: e.now().UTC().Round(0),
 		}
 		out[id] = now
-		if found, uploaded := sent[spec.Artifact.Digest]; uploaded {
+		if found, uploaded := sent[spec.Artifact.Origin().Digest]; uploaded {
 			now.Found = found
 			continue
 		}
@@ -72,7 +75,7 @@ func (e *Engine) searchSignatures(
 			places <- struct{}{}
 			defer func() { <-places }()
 			var err error
-			now.Found, err = e.drivers.Signatures(ctx, spec.Compute, spec.Artifact)
+			now.Found, err = e.drivers.Signatures(ctx, spec.Compute, spec.Artifact.Origin())
 			if err != nil {
 				now.Found, now.Failure = known.Found, err.Error()
 			}
@@ -94,7 +97,7 @@ func (e *Engine) searchSignatures(
 
 // of returns the signatures of a service's artifact, from the search or from the store.
 func (s Signatures) of(r state.Reader, spec *core.Spec) *core.Signatures {
-	if found := s[core.BillID(spec.Compute.Driver, spec.Artifact.Digest)]; found != nil {
+	if found := s[core.BillID(spec.Compute.Driver, spec.Artifact.Origin().Digest)]; found != nil {
 		return found
 	}
 	return compliance.SignaturesOf(r, spec)
@@ -104,7 +107,7 @@ func (s Signatures) of(r state.Reader, spec *core.Spec) *core.Signatures {
 func (s Signatures) put(tx *state.Tx, set *core.Set) {
 	for i := range set.Services {
 		spec := &set.Services[i].Spec
-		id := core.BillID(spec.Compute.Driver, spec.Artifact.Digest)
+		id := core.BillID(spec.Compute.Driver, spec.Artifact.Origin().Digest)
 		found := s[id]
 		if found == nil {
 			continue

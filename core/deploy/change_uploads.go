@@ -55,7 +55,7 @@ func earlierUpload(r state.Reader, d *core.Declared) (core.Artifact, bool) {
 
 	for _, number := range numbers {
 		revision, _ := state.Revisions.Get(r, core.RevisionID(d.Name, number))
-		had := revision.Spec.Artifact
+		had := revision.Spec.Artifact.Origin()
 		isNamed := artifact.Source == had.Source || artifact.Source == string(had.Digest)
 		if !had.IsUploaded() || !isNamed || revision.Spec.Compute.Driver != d.Spec.Compute.Driver {
 			continue
@@ -88,7 +88,8 @@ func warnOfOtherUploads(r state.Reader, d *core.Declared, chosen core.Artifact) 
 		return nil
 	}
 	for _, revision := range state.Revisions.By(r, state.ByService, d.Name) {
-		if had := revision.Spec.Artifact; had.Source == d.Spec.Artifact.Source && had.Digest != chosen.Digest {
+		had := revision.Spec.Artifact.Origin()
+		if had.Source == d.Spec.Artifact.Source && had.Digest != chosen.Digest {
 			return []string{"several uploads are named " + had.Source + ", and this takes the files of the current one; " +
 				"`instar export " + d.Name + " -revision N` has the checksum that selects those of revision N"}
 		}

@@ -57,6 +57,7 @@ var definitions = []definition{
 				true,
 			},
 			{"least", "how many of the keys must have signed; default 1", false},
+			{"derived", "`true`: an artifact that a patch has derived passes if its parent is signed", false},
 		},
 		prepare: prepareSignatures,
 	},

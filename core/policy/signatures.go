@@ -29,6 +29,10 @@ func prepareSignatures(r *core.PolicyRule) (check, error) {
 		if s.Spec.Artifact.Source == "" {
 			return "it has no artifact, so nothing says who vouches for what its instances run"
 		}
+		if s.Spec.Artifact.IsDerived() && !r.Derived {
+			return fmt.Sprintf("the artifact that a patch has derived from %q is not signed: "+
+				"with derived = true in the rule, the signatures of its parent count", s.Spec.Artifact.Source)
+		}
 		has := signers.countSigners(s)
 		if has >= least {
 			return ""
@@ -75,7 +79,7 @@ func (s *signers) countSigners(of *State) int {
 	var made uint64
 	if of.Signatures != nil {
 		for n := range of.Signatures.Found {
-			made |= s.madeBy(&of.Signatures.Found[n], of.Spec.Artifact.Digest)
+			made |= s.madeBy(&of.Signatures.Found[n], of.Spec.Artifact.Origin().Digest)
 		}
 	}
 	assumed, _ := parseKeys(of.SignedBy) // the keys of a test case were checked when it was parsed
@@ -113,7 +117,7 @@ func (s *signers) madeBy(one *core.Signature, artifact core.Digest) uint64 {
 
 // explainUnsigned explains which signatures are missing, and how to add them.
 func explainUnsigned(s *State, has, least, keys int) string {
-	a, at := &s.Spec.Artifact, locate(s.Spec.Artifact.Source)
+	a, at := s.Spec.Artifact.Origin(), locate(s.Spec.Artifact.Source)
 	sign := fmt.Sprintf("sign it with `cosign sign --key cosign.key %s@%s`, and apply again",
 		withoutTag(a.Source), a.Digest)
 	if at.host == "" || strings.Contains(a.Source, "://") {

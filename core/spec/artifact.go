@@ -84,7 +84,7 @@ func (s *serviceChecker) artifact() {
 	if a.Checksum != "" && a.Source == "" {
 		s.fault("Missing source", "A checksum needs a source.", "artifact", "checksum")
 	}
-	if a.Digest != "" {
+	if a.Digest != "" || a.Parent != "" || a.DerivedSource != "" {
 		s.fault("Unexpected digest", "The server determines the digest of an artifact; a declaration cannot set it.",
 			"artifact", "digest")
 	}
@@ -97,4 +97,5 @@ func (f *flattener) artifact(s *core.Spec) {
 	f.word("artifact.source", quoted(s.Artifact.Source))
 	f.word("artifact.checksum", s.Artifact.Checksum)
 	f.word("artifact.digest", string(s.Artifact.Digest))
+	f.word("artifact.parent", string(s.Artifact.Parent))
 }

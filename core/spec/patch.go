@@ -16,7 +16,7 @@ import (
 )
 
 var patchSchema = &hcl.BodySchema{
-	Attributes: []hcl.AttributeSchema{{Name: "follow"}, {Name: "auto"}},
+	Attributes: []hcl.AttributeSchema{{Name: "follow"}, {Name: "auto"}, {Name: "derive"}},
 	Blocks:     []hcl.BlockHeaderSchema{{Type: "window", LabelNames: []string{"name"}}},
 }
 
@@ -42,7 +42,7 @@ func (s *serviceDecoder) patch(d *core.Declared) {
 	if block != nil {
 		f := s.read(block, patchSchema, s.at("patch")...)
 		spec.Follow, spec.Auto = f.text("follow", ""), core.AdvisorySeverity(f.text("auto", ""))
-		spec.Windows = f.windows()
+		spec.Windows, spec.Derive = f.windows(), f.flag("derive")
 	}
 	d.Patch = &spec
 }
@@ -147,6 +147,9 @@ func flattenPatch(s *core.PatchSpec) []leaf {
 	f := &flattener{section: sectionPatch}
 	f.word("patch.follow", s.Follow)
 	f.word("patch.auto", string(s.Auto))
+	if s.Derive {
+		f.word("patch.derive", "true")
+	}
 	for _, w := range s.Windows {
 		f.add("patch.window"+step(w.Name), fmt.Sprintf("%s to %s %s", w.From, w.To, w.Zone))
 	}

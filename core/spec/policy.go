@@ -152,7 +152,7 @@ func (f *fields) rule() *core.PolicyRule {
 	if r.given("age") {
 		rule.MaxAge = r.duration("age", 0, true)
 	}
-	rule.Windows = r.windows()
+	rule.Windows, rule.Derived = r.windows(), r.flag("derived")
 	rule.Severity, rule.Fixable, rule.Exploited, rule.Known = core.AdvisorySeverity(r.text("severity", "")),
 		r.flag("fixable"), r.flag("exploited"), r.flag("known")
 	if r.given("grace") {

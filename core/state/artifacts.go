@@ -25,6 +25,11 @@ func (s ArtifactSet) add(driver string, artifact core.Artifact) {
 		s[driver] = map[core.Digest]core.Artifact{}
 	}
 	s[driver][artifact.Digest] = artifact
+
+	// The next patch starts from the parent again, so that stays copied, saved and assessed.
+	if artifact.IsDerived() {
+		s[driver][artifact.Parent] = artifact.Origin()
+	}
 }
 
 type driverArtifact struct {

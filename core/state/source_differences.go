@@ -34,6 +34,7 @@ func DesiredService(r Reader, service string) (core.Declared, bool) {
 // without a declaration: the content of the artifact, the values of secrets, and the revisions that the service calls.
 func ServiceResult(d *core.Declared) core.Digest {
 	bare := core.Declared{Spec: d.Spec.WithoutPins(), Scale: d.Scale, Patch: d.Patch}
+	bare.Spec.Artifact = bare.Spec.Artifact.Origin()
 	bare.Spec.Artifact.Digest, bare.Spec.Secrets = "", nil
 	for _, pin := range d.Spec.Secrets {
 		pin.Number, pin.ID = 0, ""

@@ -68,7 +68,7 @@ var readers = map[core.Kind]func(entry){
 	core.KindService: entry.readService, core.KindRevision: entry.readRevision,
 	core.KindAssessment: entry.readAssessment, core.KindInstance: entry.readInstance,
 	core.KindInstanceStatus: entry.readInstanceStatus, core.KindAdvisories: entry.addAdvisories,
-	core.KindTriage: entry.addTriage, core.KindMachine: entry.readMachine,
+	core.KindTriage: entry.addTriage, core.KindMachine: entry.readMachine, core.KindPatch: entry.addDerived,
 	core.KindSchedule: entry.addSnapshots, core.KindDrill: entry.addDrill, core.KindLineage: entry.addRestore,
 	core.KindRecovery: entry.addRecovery, core.KindBackupJob: entry.addBackupJob,
 }

@@ -194,7 +194,7 @@ var Frameworks = []Framework{
 			},
 			{
 				"8.8", "Technical vulnerabilities",
-				[]string{"vulnerabilities", "unknown", "triage", "advisories"},
+				[]string{"vulnerabilities", "unknown", "derived", "triage", "advisories"},
 				"Which services had known vulnerabilities, for how long, and which were accepted by whom. The age of " +
 					"the advisories is listed.",
 				"Vulnerabilities that no imported advisory knows, and those of the machines' operating systems.",

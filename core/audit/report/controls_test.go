@@ -10,7 +10,7 @@ import (
 
 // edition is the digest of a page that is made of the same records each time. If it changes, old reports can no longer
 // be computed again: raise Edition, and put the new digest here.
-const edition = "4 ae36afa411d9decfa4fae22393736515b4c2b6da22f50be72c070323bafa90ae"
+const edition = "4 6797dcd8c60dfc2726250451c56eb099ebc45e2ac3d87070011d05498dd90aac"
 
 func TestEdition(t *testing.T) {
 	l := quarter(t, "KEY")

@@ -200,6 +200,7 @@ var topics = []topic{
 			{"not over at the end", lacks("until")}, {"exploited", has("exploited")}, {"critical", is("severity", "critical")},
 		},
 	},
+	derivedTopic,
 	{
 		id: "triage", title: "Decisions about vulnerabilities",
 		lead:  "Vulnerabilities that were accepted for a time, or found to have no effect. Each needs a reason.",
@@ -323,7 +324,7 @@ var topics = []topic{
 func topicsOf(framework string) []topic {
 	ids := []string(nil)
 	if framework == Patching.ID {
-		ids = []string{"instances", "machines", "unknown", "vulnerabilities", "triage", "advisories"}
+		ids = []string{"instances", "machines", "unknown", "vulnerabilities", "derived", "triage", "advisories"}
 	}
 	var out []topic
 	for i := range topics {

@@ -12,6 +12,7 @@ import (
 	"github.com/instarhq/instar/core/deploy/deploytest"
 	"github.com/instarhq/instar/core/feature/patching"
 	"github.com/instarhq/instar/core/feature/patching/advisories"
+	"github.com/instarhq/instar/core/feature/patching/derive"
 	"github.com/instarhq/instar/core/feature/patching/sbom"
 	"github.com/instarhq/instar/core/node/artifacts"
 	"github.com/instarhq/instar/core/platform/scanner"
@@ -28,7 +29,7 @@ func newPatching(t testing.TB, st *state.State, engine *deploy.Engine, program [
 	}
 	found := scanner.New(strings.Join(program, ""), filepath.Join(dir, "scan"))
 	return patching.Feature{
-		State: st, Engine: engine, Now: time.Now, Voters: deploytest.Voters(st),
+		State: st, Engine: engine, Now: time.Now, Voters: deploytest.Voters(st), Deriver: &derive.Runner{},
 		SBOMs: &sbom.Importer{State: st, Documents: documents, Scanner: found, Now: time.Now},
 		Advisories: advisories.New(advisories.Config{
 			State: st, Documents: documents, Scanner: found, Dir: filepath.Join(dir, "advisories"),

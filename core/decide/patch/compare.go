@@ -21,22 +21,10 @@ type Contents struct {
 // first; refusal is the reason why it is not better. Both are empty until that is known. wanted is a vulnerability that
 // must be fixed; empty: any.
 func Compare(was, is *Contents, wanted string) (fixes []core.Vulnerability, refusal string) {
-	switch {
-	case is.Failure != "":
-		return nil, "the content of the replacement is not known: " + is.Failure
-	case !is.Assessed:
-		return nil, ""
+	if refusal := whyUnfit(was, is, wanted); refusal != "" || !is.Assessed {
+		return nil, refusal
 	}
-	for _, why := range is.Unknown {
-		if !slices.ContainsFunc(was.Unknown, func(before string) bool { return isSameGap(before, why) }) {
-			return nil, "less is known of the replacement: " + why
-		}
-	}
-	if i := slices.IndexFunc(is.Open, func(v core.Vulnerability) bool {
-		return wanted != "" && v.IsCalled(wanted)
-	}); i >= 0 {
-		return nil, fmt.Sprintf("the replacement has %s, too: %s %s", wanted, is.Open[i].Package, is.Open[i].Version)
-	}
+
 	gone, came := without(was.Open, is.Open), without(is.Open, was.Open)
 	if len(gone) == 0 {
 		return nil, "the replacement has the same vulnerabilities" + listed(is.Open)
@@ -46,6 +34,27 @@ func Compare(was, is *Contents, wanted string) (fixes []core.Vulnerability, refu
 			came[0].ID, came[0].Severity)
 	}
 	return gone, ""
+}
+
+// whyUnfit says why a replacement is refused, whatever else it fixes; empty: it is not, or that is not known yet.
+func whyUnfit(was, is *Contents, wanted string) string {
+	switch {
+	case is.Failure != "":
+		return "the content of the replacement is not known: " + is.Failure
+	case !is.Assessed:
+		return ""
+	}
+	for _, why := range is.Unknown {
+		if !slices.ContainsFunc(was.Unknown, func(before string) bool { return isSameGap(before, why) }) {
+			return "less is known of the replacement: " + why
+		}
+	}
+	if i := slices.IndexFunc(is.Open, func(v core.Vulnerability) bool {
+		return wanted != "" && v.IsCalled(wanted)
+	}); i >= 0 {
+		return fmt.Sprintf("the replacement has %s, too: %s %s", wanted, is.Open[i].Package, is.Open[i].Version)
+	}
+	return ""
 }
 
 // numbers matches counts and versions, and the ids of advisories, which isSameGap keeps.

@@ -18,6 +18,9 @@ type Situation struct {
 	Rollout *core.Rollout  // the rollout of the step
 	Spec    core.PatchSpec // the service's patch block
 	Was, Is Contents       // the contents of the artifacts From and To
+
+	Derivation Derivation // of a step that may derive
+	Evidence   *Evidence  // for a derived To; nil: not known yet
 }
 
 // Advance returns the next state of a patch, the steps to start now, and the time of the next check; zero: after the
@@ -34,7 +37,7 @@ func Advance(
 	for i := range p.Steps {
 		s := &p.Steps[i]
 		situations[i] = look(s)
-		follow(s, &situations[i], &p)
+		follow(s, &situations[i], &p, now)
 		if s.State == core.StepFailed {
 			failed[s.To.Digest] = s.Service
 		}
@@ -107,23 +110,21 @@ func idsOf(all []core.Vulnerability) (ids []string) {
 }
 
 // follow updates the state of a step.
-func follow(s *core.PatchStep, now *Situation, p *core.Patch) {
+func follow(s *core.PatchStep, now *Situation, p *core.Patch, at time.Time) {
 	switch s.State {
 	case core.StepScanning, core.StepReady:
 		if now.Serves != s.From.Digest {
 			s.State, s.Note = core.StepSkipped, "the service has been changed since"
 			return
 		}
-		fixes, refusal := Compare(&now.Was, &now.Is, p.Vulnerability)
-		switch {
-		case refusal != "":
-			s.State, s.Note, s.Fixes = core.StepRefused, refusal, nil
-		case len(fixes) == 0: // not known yet
-		case p.Auto && !IsDue(&now.Spec, &fixes[0]):
-			s.State, s.Note = core.StepRefused,
-				fmt.Sprintf("the replacement fixes nothing that is patched by itself, but %s (%s)", fixes[0].ID, fixes[0].Severity)
-		case s.State == core.StepScanning:
-			s.State, s.Note, s.Fixes = core.StepReady, "", idsOf(fixes)
+		if !s.IsDeriving() {
+			judge(s, now, p, at)
+		}
+		if !s.IsDeriving() {
+			return
+		}
+		if why := now.WhyNotDerive(p, at); why != "" {
+			s.State, s.Note = core.StepRefused, CannotDerive+why
 		}
 	case core.StepRolling:
 		r := now.Rollout
@@ -140,5 +141,28 @@ func follow(s *core.PatchStep, now *Situation, p *core.Patch) {
 				s.Note += ": " + r.Failure.Message
 			}
 		}
+	}
+}
+
+// judge decides whether the replacement of a step may be rolled out.
+func judge(s *core.PatchStep, now *Situation, p *core.Patch, at time.Time) {
+	if s.From.IsDerived() && !s.To.IsDerived() {
+		judgeReturn(s, now, p, at)
+		return
+	}
+
+	fixes, refusal := Compare(&now.Was, &now.Is, p.Vulnerability)
+	switch {
+	case refusal != "":
+		Reject(s, now, p, refusal)
+	case len(fixes) == 0: // not known yet
+	case p.Auto && !IsDue(&now.Spec, &fixes[0]):
+		Reject(s, now, p,
+			fmt.Sprintf("the replacement fixes nothing that is patched by itself, but %s (%s)", fixes[0].ID, fixes[0].Severity))
+	case s.State == core.StepReady:
+	case s.To.IsDerived():
+		acceptDerived(s, now, fixes)
+	default:
+		s.State, s.Note, s.Fixes = core.StepReady, "", idsOf(fixes)
 	}
 }

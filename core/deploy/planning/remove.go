@@ -31,7 +31,8 @@ func (w *Writer) removeService(tx *state.Tx, name string) {
 	revisions, mounted, artifacts := []string(nil), map[string]struct{}{}, map[string]struct{}{}
 	for id, rev := range state.Revisions.By(tx, state.ByService, name) {
 		revisions = append(revisions, id)
-		if signed := core.BillID(rev.Spec.Compute.Driver, rev.Spec.Artifact.Digest); state.Signatures.Seq(tx, signed) != 0 {
+		signed := core.BillID(rev.Spec.Compute.Driver, rev.Spec.Artifact.Origin().Digest)
+		if state.Signatures.Seq(tx, signed) != 0 {
 			artifacts[signed] = struct{}{}
 		}
 		for _, m := range rev.Spec.Mounts {
@@ -80,7 +81,7 @@ func removeSignatures(tx *state.Tx, service string, ids map[string]struct{}) {
 	}
 	for _, rev := range state.Revisions.All(tx) {
 		if rev.Service != service {
-			delete(ids, core.BillID(rev.Spec.Compute.Driver, rev.Spec.Artifact.Digest))
+			delete(ids, core.BillID(rev.Spec.Compute.Driver, rev.Spec.Artifact.Origin().Digest))
 		}
 	}
 	for id := range ids {

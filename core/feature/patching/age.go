@@ -104,6 +104,10 @@ func (f *Feature) renew(ctx context.Context, service, reason string) (bool, erro
 	if err != nil {
 		return false, err
 	}
+	if rev.Spec.Artifact.IsDerived() {
+		return false, nil // only a patch returns to the source, because it scans first
+	}
+
 	p, _ := state.Patchings.Get(view, service)
 	next, err := f.newer(asReader(ctx, p.Reader), &rev, p.Spec.Follow)
 	if err != nil || next.Digest == rev.Spec.Artifact.Digest || wasTakenBack(view, service, next.Digest) {

@@ -44,7 +44,7 @@ func servingRevision(r state.Reader, service string) (core.Revision, error) {
 // newer pins the replacement for a revision's artifact: the latest version that the rule allows, or the current content
 // of the same source.
 func (f *Feature) newer(ctx context.Context, rev *core.Revision, follow string) (core.Artifact, error) {
-	artifact := rev.Spec.Artifact
+	artifact := rev.Spec.Artifact.Origin()
 	switch {
 	case artifact.Source == "":
 		return artifact, core.Errorf(core.CodeUnsupported, "it has no artifact that could be newer")

@@ -22,6 +22,9 @@ func (f *Feature) Start(ctx context.Context, meta core.Meta, request core.PatchR
 		return core.Patch{}, err
 	}
 	if request.AllNodes || len(request.Nodes) > 0 {
+		if request.Derive {
+			return core.Patch{}, core.Errorf(core.CodeInvalid, "only artifacts of services can be derived, not machines")
+		}
 		return f.startNodes(ctx, meta, &request)
 	}
 	return f.startServices(ctx, meta, request)
@@ -169,7 +172,7 @@ func samePatch(a, b *core.Patch) bool {
 	return sameOptions && a.State == b.State && a.Wave == b.Wave &&
 		slices.EqualFunc(a.Steps, b.Steps, func(x, y core.PatchStep) bool {
 			return x.State == y.State && x.Note == y.Note && x.Rollout == y.Rollout && x.Wave == y.Wave &&
-				slices.Equal(x.Fixes, y.Fixes)
+				slices.Equal(x.Fixes, y.Fixes) && x.To == y.To
 		}) && slices.EqualFunc(a.Nodes, b.Nodes, func(x, y core.PatchNode) bool {
 		return x.State == y.State && x.Note == y.Note && x.Drained == y.Drained && slices.Equal(x.Left, y.Left)
 	})

@@ -28,6 +28,7 @@ type Feature struct {
 	State      *state.State
 	Engine     *deploy.Engine
 	Artifacts  Artifacts
+	Deriver    Deriver
 	SBOMs      *sbom.Importer
 	Advisories *advisories.Library
 	Now        func() time.Time

@@ -49,8 +49,9 @@ func (f *Feature) Loop() loop.Loop {
 
 type controller struct {
 	*loop.Term
-	feature *Feature
-	memory  *memory
+	feature  *Feature
+	memory   *memory
+	deriving derivation // the last one that was started
 }
 
 // startJob runs do beside the loop, unless a job with this name runs already or too many others do. Then a later round
@@ -74,6 +75,7 @@ func (c *controller) Round(context.Context, loop.Due) (time.Duration, error) {
 			}
 		}
 	}
+	c.deriveNext(view, running[deriveJob])
 	c.patchVulnerable(view, now)
 	next = c.replaceOld(view, running, now, next)
 	return max(next.Sub(c.Now()), minPause), nil
@@ -101,13 +103,17 @@ func (c *controller) patchVulnerable(view *state.View, now time.Time) {
 	}
 	var due []string
 	for name, p := range state.Patchings.All(view) {
-		if p.Spec.Auto == "" || patched[name] {
+		isAutomatic := p.Spec.Auto != "" || p.Spec.MaxAge != 0
+		if !isAutomatic || patched[name] {
 			continue
 		}
 		found := dueOf(view, name, &p.Spec, now)
 		if found == "" {
 			c.memory.isNews("vulnerable "+name, "")
 			continue
+		}
+		if p.Spec.Derive {
+			found += "derive" // a service that begins to allow it does not wait for the next search
 		}
 		if isNew := c.memory.isNews("vulnerable "+name, found); isNew ||
 			now.Sub(c.memory.timeOf("vulnerable", name)) >= renewEvery {
@@ -139,12 +145,20 @@ func (c *controller) patchVulnerable(view *state.View, now time.Time) {
 }
 
 // dueOf returns the vulnerabilities of a service that its automatic patching covers; empty if it has none.
+// A derived artifact is always due, because its source may have a fixed one by now.
 func dueOf(view *state.View, service string, spec *core.PatchSpec, now time.Time) (ids string) {
 	svc, _ := state.Services.Get(view, service)
 	rev, serves := state.Revisions.Get(view, core.RevisionID(service, svc.Active))
 	if !serves || svc.Deleting || svc.Active != svc.Revision {
 		return ""
 	}
+	if rev.Spec.Artifact.IsDerived() {
+		ids = string(rev.Spec.Artifact.Digest) + " "
+	}
+	if spec.Auto == "" {
+		return ids
+	}
+
 	open := planning.Contents(view, &rev, rev.Spec.Artifact, now).Open
 	for i := range open {
 		if patch.IsDue(spec, &open[i]) {

@@ -36,6 +36,11 @@ func (f *Feature) startServices(ctx context.Context, meta core.Meta, request cor
 	if err := state.CheckLevel(view, "a patch", core.LevelApplications); err != nil {
 		return core.Patch{}, err
 	}
+	if request.Derive {
+		if err := state.CheckLevel(view, "a derived artifact", core.LevelKeeping); err != nil {
+			return core.Patch{}, err
+		}
+	}
 	if err := state.CheckNotFrozen(view); err != nil {
 		return core.Patch{}, err
 	}
@@ -58,7 +63,7 @@ func (f *Feature) startServices(ctx context.Context, meta core.Meta, request cor
 		group.Go(func() {
 			places <- struct{}{}
 			defer func() { <-places }()
-			p.Steps[i] = f.stepOf(ctx, view, &revisions[i], p.Auto)
+			p.Steps[i] = f.stepOf(ctx, view, &revisions[i], &p, request.Derive)
 		})
 	}
 	group.Wait()
@@ -88,7 +93,8 @@ func (f *Feature) startServices(ctx context.Context, meta core.Meta, request cor
 	return p, err
 }
 
-// findAffected returns the revisions of a request that have open vulnerabilities.
+// findAffected returns the revisions of a request that have open vulnerabilities. Those of a parent count, because
+// its service may return to the source.
 func (f *Feature) findAffected(
 	ctx context.Context, r state.Reader, request *core.PatchRequest,
 ) ([]core.Revision, error) {
@@ -112,10 +118,14 @@ func (f *Feature) findAffected(
 			continue
 		}
 		open := planning.Contents(r, &rev, rev.Spec.Artifact, f.Now()).Open
+		if rev.Spec.Artifact.IsDerived() {
+			open = append(open, planning.Contents(r, &rev, rev.Spec.Artifact.Origin(), f.Now()).Open...)
+		}
 		if request.Vulnerability != "" {
 			open = slices.DeleteFunc(open, func(v core.Vulnerability) bool { return !v.IsCalled(request.Vulnerability) })
 		}
-		if len(open) > 0 {
+		mayReturn := rev.Spec.Artifact.IsDerived() && request.Vulnerability == ""
+		if len(open) > 0 || mayReturn {
 			out = append(out, rev)
 		}
 	}
@@ -140,27 +150,34 @@ func replaceable(r state.Reader, service string) (core.Revision, error) {
 	return servingRevision(r, service)
 }
 
-// stepOf finds a newer artifact of a service.
-func (f *Feature) stepOf(ctx context.Context, r state.Reader, rev *core.Revision, auto bool) core.PatchStep {
+// stepOf finds a newer artifact of a service. With derive, it may derive one even if the service does not declare that.
+func (f *Feature) stepOf(
+	ctx context.Context, r state.Reader, rev *core.Revision, p *core.Patch, derive bool,
+) core.PatchStep {
+	settings, _ := state.Patchings.Get(r, rev.Service)
 	s := core.PatchStep{
 		Service: rev.Service, Revision: rev.Number, Driver: rev.Spec.Compute.Driver, From: rev.Spec.Artifact,
-		State: core.StepRefused,
+		State: core.StepScanning, Derive: derive || settings.Spec.Derive,
 	}
-	p, _ := state.Patchings.Get(r, rev.Service)
-	if auto {
-		ctx = asReader(ctx, p.Reader)
+	if p.Auto {
+		ctx = asReader(ctx, settings.Reader)
 	}
-	next, err := f.newer(ctx, rev, p.Spec.Follow)
-	switch {
+
+	var reason string
+	switch next, err := f.newer(ctx, rev, settings.Spec.Follow); {
 	case err != nil:
-		s.Note = err.Error()
-	case next.Digest == rev.Spec.Artifact.Digest:
-		s.Note = "no newer version at " + rev.Spec.Artifact.Source
-	case auto && wasTakenBack(r, rev.Service, next.Digest):
-		s.Note = noteTakenBack
+		reason = err.Error()
+	case next.Digest == s.From.Origin().Digest:
+		reason = "no newer version at " + s.From.Source
+	case p.Auto && wasTakenBack(r, rev.Service, next.Digest):
+		reason = noteTakenBack
 	default:
-		s.To, s.State = next, core.StepScanning
+		s.To = next
+		return s
 	}
+
+	now := f.situations(r)(&s)
+	patch.Reject(&s, &now, p, reason)
 	return s
 }
 
@@ -190,6 +207,9 @@ func (f *Feature) situations(r state.Reader) func(*core.PatchStep) patch.Situati
 		}
 		if s.State == core.StepScanning || s.State == core.StepReady {
 			out.Was, out.Is = planning.Contents(r, &rev, s.From, f.Now()), planning.Contents(r, &rev, s.To, f.Now())
+			if s.Derive {
+				out.Derivation = f.derivationOf(r, &rev)
+			}
 		}
 		return out
 	}
@@ -198,13 +218,22 @@ func (f *Feature) situations(r state.Reader) func(*core.PatchStep) patch.Situati
 // advanceServices begins the next steps of a patch, and handles those that have ended, in one transaction.
 func (f *Feature) advanceServices(ctx context.Context, id string) (wake time.Time, err error) {
 	meta := core.VerbPatchAdvance.By(patch.Principal, "")
-	found := f.signaturesFor(ctx, id)
+	evidence := f.evidenceFor(ctx, id)
+	situations := func(r state.Reader) func(*core.PatchStep) patch.Situation {
+		return func(s *core.PatchStep) patch.Situation {
+			now := f.situations(r)(s)
+			now.Evidence = evidence[s.To.Digest]
+			return now
+		}
+	}
+	found := f.signaturesFor(ctx, id, situations(f.State.View()))
+
 	_, err = f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		was, err := state.Patches.Find(tx, id)
 		if err != nil {
 			return err
 		}
-		next, begin, again := patch.Advance(was, f.situations(tx), f.Now())
+		next, begin, again := patch.Advance(was, situations(tx), f.Now())
 		wake = again
 		for _, i := range begin {
 			if err := f.beginStep(ctx, tx, &next, &next.Steps[i], found); err != nil {
@@ -230,10 +259,12 @@ func (f *Feature) advanceServices(ctx context.Context, id string) (wake time.Tim
 
 // signaturesFor searches the signatures of the next replacements, before the transaction, which cannot wait for
 // registries.
-func (f *Feature) signaturesFor(ctx context.Context, id string) deploy.Signatures {
+func (f *Feature) signaturesFor(
+	ctx context.Context, id string, situations func(*core.PatchStep) patch.Situation,
+) deploy.Signatures {
 	view := f.State.View()
 	p, _ := state.Patches.Get(view, id)
-	next, begin, _ := patch.Advance(p, f.situations(view), f.Now())
+	next, begin, _ := patch.Advance(p, situations, f.Now())
 	all := deploy.Signatures{}
 	for _, i := range begin {
 		s := &next.Steps[i]
@@ -285,6 +316,9 @@ func (f *Feature) endStep(tx *state.Tx, p *core.Patch, s *core.PatchStep) {
 	now := f.Now().UTC().Round(0)
 	switch s.State {
 	case core.StepPatched:
+		if len(s.Fixes) == 0 {
+			return // it has returned to its source, and the derived artifact is as good
+		}
 		for name, svc := range state.Services.All(tx) {
 			rev, _ := state.Revisions.Get(tx, core.RevisionID(name, svc.Active))
 			if rev.Spec.Compute.Driver == s.Driver && rev.Spec.Artifact.Digest == s.From.Digest {

@@ -122,6 +122,9 @@ func checkSignatureLevel(r state.Reader, declared []core.DeclaredPolicy) error {
 		if err := state.CheckLevel(r, fmt.Sprintf("the rule %q", policy.RuleSignatures), core.LevelApplications); err != nil {
 			return err
 		}
+		if rule := declared[i].Spec.Rule; rule != nil && rule.Derived {
+			return state.CheckLevel(r, "derived in a rule", core.LevelKeeping)
+		}
 	}
 	return nil
 }

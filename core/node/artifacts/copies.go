@@ -107,7 +107,7 @@ func (c *Copies) note(key artifactKey, err error) int {
 func (x *Exchange) KeepCopies(ctx context.Context, copies *Copies) error {
 	return x.State.RunUnfrozen(ctx, func(ctx context.Context, view func() *state.View) error {
 		watch := x.State.Watch(core.KindService, core.KindRollout, core.KindNode, core.KindNodeStatus, core.KindMember,
-			core.KindDriver)
+			core.KindDriver, core.KindPatch)
 		defer watch.Stop()
 		for retry.Pause(ctx, copyDelay) == nil {
 			watch.Take()

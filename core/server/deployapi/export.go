@@ -33,6 +33,8 @@ func (h Services) export(_ context.Context, in *exportInput) (core.Export, error
 		}
 		d.Spec = revision.Spec
 	}
+	isDerived := d.Spec.Artifact.IsDerived()
+	d.Spec.Artifact = d.Spec.Artifact.Origin()
 	if needsChecksum(v, &d, out.Revision) {
 		d.Spec.Artifact.Checksum = cmp.Or(d.Spec.Artifact.Checksum, string(d.Spec.Artifact.Digest))
 	}
@@ -47,6 +49,10 @@ func (h Services) export(_ context.Context, in *exportInput) (core.Export, error
 		}
 	}
 	out.HCL, out.Warnings = spec.Export(&d, configs, spec.ExportOptions{Schemas: schemas{v}, Redact: in.Redact})
+	if isDerived {
+		out.Warnings = append(out.Warnings, "a patch has derived the artifact of this revision, and the text names its "+
+			"parent: only a service that has the patch keeps it")
+	}
 	return out, nil
 }
 
@@ -60,7 +66,8 @@ func needsChecksum(r state.Reader, d *core.Declared, number int) bool {
 	}
 
 	for _, later := range state.Revisions.By(r, state.ByService, d.Name) {
-		isChanged := later.Spec.Artifact.Source == artifact.Source && later.Spec.Artifact.Digest != artifact.Digest
+		found := later.Spec.Artifact.Origin()
+		isChanged := found.Source == artifact.Source && found.Digest != artifact.Digest
 		if later.Number > number && isChanged {
 			return true
 		}

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/patch"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -56,9 +57,12 @@ func (w *writer) describePatch() {
 		about := core.Notice{Service: s.Service}
 		switch s.State {
 		case core.StepRolling:
-			w.add(core.TopicPatching, notable, about, "service %s gets %s instead of %s, which fixes %s",
-				s.Service, s.To.Source, s.From.Source, strings.Join(s.Fixes, ", "))
+			w.add(core.TopicPatching, notable, about, "service %s gets %s", s.Service, describeReplacement(s))
 		case core.StepPatched:
+			if len(s.Fixes) == 0 {
+				w.add(core.TopicPatching, notable, about, "service %s has returned to %s", s.Service, s.To.Source)
+				continue
+			}
 			w.add(core.TopicPatching, notable, about, "service %s is patched: %s is gone",
 				s.Service, strings.Join(s.Fixes, ", "))
 		case core.StepRefused:
@@ -80,4 +84,20 @@ func (w *writer) describePatch() {
 	if before != nil && !before.State.Over() && now.State.Over() {
 		w.add(core.TopicPatching, notable, core.Notice{}, "patch %s is %s", now.ID, now.State)
 	}
+}
+
+// describeReplacement says what a step of a patch rolls out.
+func describeReplacement(s *core.PatchStep) string {
+	text := s.To.Source + " instead of " + s.From.Source
+	if s.To.IsDerived() {
+		text = "an artifact derived from " + s.To.Source + " (" + s.To.Parent.Short() + ") with " +
+			patch.DescribePackages(s.Packages, 10)
+	} else if s.From.IsDerived() {
+		text = s.To.Source + " instead of its derived artifact"
+	}
+
+	if len(s.Fixes) > 0 {
+		text += ", which fixes " + strings.Join(s.Fixes, ", ")
+	}
+	return text
 }

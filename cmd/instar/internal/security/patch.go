@@ -37,7 +37,7 @@ func (u commands) patchPlanCommand() *cli.Command {
 			"Example:\n  instar patch plan\n  instar patch plan CVE-2021-44228\n  instar patch plan shop\n" +
 			"  instar patch plan -nodes",
 		Flags: []cli.Flag{
-			nodesFlag(),
+			nodesFlag(), deriveFlag(),
 			&cli.DurationFlag{Name: "timeout", Usage: "how long to wait for the scans", Value: 30 * time.Minute},
 		},
 		Action: func(c *cli.Context) error {
@@ -63,7 +63,7 @@ func (u commands) patchRunCommand() *cli.Command {
 			"Example:\n  instar patch run CVE-2021-44228 -reason SEC-17\n  instar patch run 3f2a9c1e\n" +
 			"  instar patch run -nodes\n  instar patch run -nodes n2",
 		Flags: []cli.Flag{
-			nodesFlag(),
+			nodesFlag(), deriveFlag(),
 			&cli.BoolFlag{
 				Name: "interrupt",
 				Usage: "with -nodes: also patch a node that is the only one with a route or with the data of a " +
@@ -89,6 +89,9 @@ func (u commands) patchRun(c *cli.Context) error {
 	if c.NArg() == 1 {
 		switch p, err := api.Patch(c.Context, c.Args().First()); {
 		case err == nil:
+			if c.Bool("derive") && slices.ContainsFunc(p.Steps, func(s core.PatchStep) bool { return !s.Derive }) {
+				return ui.Usage("patch %s was planned without -derive: name its services or its vulnerability instead", p.ID)
+			}
 			if err := u.Confirm(c, fmt.Sprintf("Run patch %s?", p.ID)); err != nil {
 				return err
 			}
@@ -134,10 +137,16 @@ func nodesFlag() cli.Flag {
 	}
 }
 
+func deriveFlag() cli.Flag {
+	return &cli.BoolFlag{
+		Name: "derive", Usage: "if the source has no better artifact, upgrade the vulnerable packages in the current one",
+	}
+}
+
 // patchRequest reads the arguments. Names of services and nodes have no capital letters, and do not begin like the id
 // of an advisory.
 func patchRequest(c *cli.Context) (core.PatchRequest, error) {
-	var out core.PatchRequest
+	out := core.PatchRequest{Derive: c.Bool("derive")}
 	for _, arg := range c.Args().Slice() {
 		lower := strings.ToLower(arg)
 		if arg == lower && !strings.HasPrefix(lower, "cve-") && !strings.HasPrefix(lower, "ghsa-") {
@@ -296,17 +305,39 @@ func (u commands) printPatch(p *core.Patch) error {
 	if err := t.Write(u.Out, u.Style); err != nil {
 		return err
 	}
+	for i := range p.Steps {
+		u.printDerived(&p.Steps[i])
+	}
 	if p.State == core.PatchPlanned && ready {
 		u.Say("this is only a plan; to roll it out: instar patch run %s\n", p.ID)
 	}
 	return nil
 }
 
+// printDerived shows in what the derived replacement of a step differs from its parent.
+func (u commands) printDerived(s *core.PatchStep) {
+	if !s.To.IsDerived() {
+		return
+	}
+
+	u.Say("%s: derived from %s\n", s.Service, s.To.Parent)
+	for _, change := range s.Packages {
+		u.Say("  %s\n", table.Clean(change.String()))
+	}
+	for _, reason := range s.Left {
+		u.Say("  not fixed: %s\n", table.Clean(reason))
+	}
+}
+
 // artifactText names an artifact by its source and the beginning of its digest.
 func artifactText(a *core.Artifact) string {
 	const digits = 8
 	digest := strings.TrimPrefix(string(a.Digest), "sha256:")
-	return table.Clean(a.Source) + " " + digest[:min(digits, len(digest))]
+	text := table.Clean(a.Source) + " " + digest[:min(digits, len(digest))]
+	if a.IsDerived() {
+		text += " (derived)"
+	}
+	return text
 }
 
 func (u commands) patchListCommand() *cli.Command {

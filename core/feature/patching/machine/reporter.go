@@ -3,6 +3,7 @@ package machine
 import (
 	"context"
 	"encoding/json"
+	"runtime"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -149,8 +150,9 @@ func (r *Reporter) readMachine(now bool, programs []program) time.Duration {
 func (r *Reporter) describe(before *core.Machine, run *core.MachineRun) core.Machine {
 	m := core.Machine{
 		Format: core.Format, Node: r.Node, System: r.known.system, Kernel: r.known.kernel, Restart: r.known.restart,
-		Broken:   r.known.broken,
-		Packages: r.known.packages, Before: before.Before, Run: run,
+		Architecture: runtime.GOARCH,
+		Broken:       r.known.broken,
+		Packages:     r.known.packages, Before: before.Before, Run: run,
 	}
 	if len(r.Command) > 0 {
 		m.Timeout = core.Duration(r.Timeout)
