@@ -13,6 +13,7 @@ import (
 	"github.com/instarhq/instar/cmd/internal/cmdline"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/daemon/nodeconfig"
+	"github.com/instarhq/instar/core/feature/backup/drill"
 )
 
 // run executes a command line, unless a shell asks for its completion.
@@ -68,8 +69,9 @@ func newApp() *cli.App {
 				Flags:     []cli.Flag{configFlag(), dataDirFlag()},
 				Action:    lock,
 			},
-			checkCommand(), shutdownCommand(), restoreCommand(), clusterCommand(), completionCommand(),
+			checkCommand(), shutdownCommand(), restoreCommand(), drillCommand(), clusterCommand(), completionCommand(),
 			{Name: superviseCommand, Hidden: true, Action: supervise},
+			{Name: drill.InsideCommand, Hidden: true, Action: drillInside},
 			{
 				Name: "version", Usage: "print the version",
 				Action: func(c *cli.Context) error {

@@ -65,6 +65,7 @@ func configure(c *cli.Context) (daemon.Config, error) {
 	config.MaxUploadBytes = file.UploadLimit()
 	config.Membership = membership(file)
 	config.Console = daemon.Console{SSO: file.SSO, Certificate: file.Certificate, Key: file.Key}
+	config.Drills = drillConfig(file.Drills)
 	config.Maintain = maintenance(file)
 	config.ACME = authorityOf(file.ACME) // with -dev there is none
 	if c.Bool("dev") {

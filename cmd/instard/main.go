@@ -15,6 +15,7 @@ import (
 
 	"github.com/instarhq/instar/cmd/internal/build"
 	"github.com/instarhq/instar/core/daemon"
+	"github.com/instarhq/instar/core/platform/sandbox"
 	"github.com/instarhq/instar/core/platform/systemd"
 )
 
@@ -22,6 +23,7 @@ import (
 var version = "dev"
 
 func main() {
+	sandbox.Main()
 	version = build.Version(version)
 	setHome()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/feature/acme"
+	"github.com/instarhq/instar/core/feature/backup/drill"
 	"github.com/instarhq/instar/core/node/output/archive"
 	"github.com/instarhq/instar/core/node/output/forward"
 	"github.com/instarhq/instar/core/observe/telemetry"
@@ -67,6 +68,11 @@ type Config struct {
 
 	// Files has the content of the files of this configuration, by name, for backups.
 	Files map[string][]byte
+
+	// Drills limits the drills that this node runs. Its Dir is optional.
+	Drills drill.Config
+	// Sandbox is set only for the daemon inside a drill.
+	Sandbox *Sandbox
 
 	// StrictLoops is for tests: the daemon ends with an error if a loop of the leader writes a kind that it has not
 	// declared.

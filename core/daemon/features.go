@@ -35,7 +35,7 @@ func (d *Daemon) startFeatures(context.Context) error {
 	}
 	now := d.clock.Now
 	engine := deploy.Config{State: d.state, DataDir: d.cfg.DataDir, Drivers: d.artifacts, Secrets: d.secrets, Now: now}
-	engine.Uploads = d.artifacts
+	engine.Uploads, engine.Data = d.artifacts, d.artifacts
 	if d.member != nil {
 		engine.CheckAddress = d.member.cluster.CheckAddress
 	}
@@ -68,7 +68,7 @@ func (d *Daemon) startFeatures(context.Context) error {
 		Node: d.cfg.Node, Address: d.memberAddress(), Version: d.cfg.Version, Level: d.cfg.level(), Dir: d.dir,
 		Signer: signer, Key: public, State: d.state, Store: backupStore{d.store}, Engine: d.engine,
 		Volumes: d.features.Volumes, Artifacts: d.artifacts, Secrets: d.secrets, Scratch: tryOut, Transfers: transfers,
-		Restart: func() { d.cancel(ErrRestored) },
+		Restart: func() { d.cancel(ErrRestored) }, Drills: d.drills(),
 		CatchUp: d.current, Stopping: d.ctx.Done(), Now: now, Wall: d.wall.Now, Logger: d.log,
 	})
 	return err
@@ -77,7 +77,7 @@ func (d *Daemon) startFeatures(context.Context) error {
 // backupWorker returns the access of this node to the repository of backups.
 func (d *Daemon) backupWorker() *backups.Worker {
 	return &backups.Worker{
-		Node: d.cfg.Node, ClusterID: d.store.ClusterID, State: d.state, CatchUp: d.current, Access: d.secrets.BackupAccess,
+		Node: d.cfg.Node, ClusterID: d.store.ClusterID, State: d.state, CatchUp: d.current, Access: d.backupAccess,
 		Volumes: volumedir.Dir(d.volumesConfig().Dir), ConfigFiles: d.cfg.Files, CacheDir: d.dir.File(datadir.ResticCache),
 		TempDir: d.dir.File(datadir.Scratch), Logger: d.log.Named("backups"),
 	}

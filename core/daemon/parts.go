@@ -36,6 +36,7 @@ func (d *Daemon) parts() []part {
 		{"identity of the cluster", memberOnly, d.awaitIdentity, nil},
 		{"state", everyNode, d.startState, nil},
 		{"fences", memberOnly, d.startFences, nil},
+		{"drills", everyNode, d.startDrills, nil},
 		{"drivers", everyNode, d.startDrivers, func() error { return d.host.Close() }},
 		{"departure", memberOnly, func(context.Context) error { return nil }, d.endTraffic},
 		{"members", memberOnly, d.startCluster, nil},

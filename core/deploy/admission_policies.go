@@ -113,7 +113,7 @@ func (p *proposal) changed(r state.Reader, s *proposed, at time.Time) compliance
 		out.Differences = spec.Diff(nil, s.spec, out.Declared.Sensitive)
 		return out
 	}
-	out.Previous = &now.Declared
+	out.Previous, out.Declared.DrillAge = &now.Declared, now.Declared.DrillAge
 	if s.revision == now.Declared.Revision {
 		out.Instances = now.Instances
 	}

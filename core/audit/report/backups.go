@@ -31,7 +31,8 @@ var backupsTopic = topic{
 
 var backupTestsTopic = topic{
 	id: "backup_tests", title: "Checks and restores of backups",
-	lead:  "A check reads the repository, or a part of its data. A restore gives a service the data of a backup.",
+	lead: "A check reads the repository, or a part of its data. A restore gives a service the data of a backup. " +
+		"A drill restores a backup in a sandbox, and has a further row for each service.",
 	empty: "No backup was checked, and none was restored into this cluster.",
 	columns: []column{
 		{"began", "Began", true},
@@ -65,8 +66,22 @@ func (e entry) addBackupJob() {
 		if cmp.Or(job.Backup, job.Failure) != "" { // a routine prune follows each scheduled backup
 			e.addEvent(backupsTopic.id, id, values)
 		}
+	case core.BackupRehearse: // it tests a change
 	default:
 		values["began"], values["service"] = stamp(job.Created), job.Service
 		e.addEvent(backupTestsTopic.id, id, values)
+		e.addDrilledServices(id, &job)
+	}
+}
+
+func (e entry) addDrilledServices(id string, job *core.BackupJob) {
+	if job.Report == nil {
+		return
+	}
+	for _, s := range job.Report.Services {
+		e.addEvent(backupTestsTopic.id, id+"/"+s.Service, map[string]string{
+			"began": stamp(job.Created), "who": job.By, "action": string(job.Action), "backup": job.Backup,
+			"service": s.Service, "result": s.Text(),
+		})
 	}
 }

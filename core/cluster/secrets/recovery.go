@@ -54,17 +54,11 @@ func (k *Service) Export(ctx context.Context) *core.SnapshotSecrets {
 func (k *Service) ExportTo(ctx context.Context, recipient string) *core.SnapshotSecrets {
 	ids := needed(k.cfg.State.View())
 	out := &core.SnapshotSecrets{Values: len(ids)}
-	err := k.fetch(ctx, ids)
+	keys, err := k.keysOf(ctx, ids)
 	if missing := len(k.lacks(ids)); missing > 0 {
 		out.Problem = fmt.Sprintf("%d of %d keys are not available", missing, len(ids))
 		if err != nil {
 			out.Problem += ": " + err.Error()
-		}
-	}
-	var keys []core.SecretKey
-	for _, id := range ids {
-		if key, here := k.ring.Get(id); here {
-			keys = append(keys, key.SecretKey)
 		}
 	}
 	out.Sealed, err = sealFor(recipient, keys)
@@ -74,6 +68,21 @@ func (k *Service) ExportTo(ctx context.Context, recipient string) *core.Snapshot
 	}
 	out.Recipient = recipient
 	return out
+}
+
+// Keys returns the available keys of all secrets, on a voter. The error says why some may be missing.
+func (k *Service) Keys(ctx context.Context) ([]core.SecretKey, error) {
+	return k.keysOf(ctx, needed(k.cfg.State.View()))
+}
+
+func (k *Service) keysOf(ctx context.Context, ids []string) (keys []core.SecretKey, err error) {
+	err = k.fetch(ctx, ids)
+	for _, id := range ids {
+		if key, here := k.ring.Get(id); here {
+			keys = append(keys, key.SecretKey)
+		}
+	}
+	return keys, err
 }
 
 // exportOfOthers requests the result of Export from the other voters.

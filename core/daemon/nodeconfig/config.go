@@ -41,6 +41,8 @@ type Config struct {
 	ACME            ACME     // where certificates of routes come from
 	Targets         []Target // in the order of the file
 
+	Drills Drills
+
 	SSO              *sso.Config // nil: no single sign-on
 	Certificate, Key string      // files for browsers at the API address
 

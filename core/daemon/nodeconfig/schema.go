@@ -43,6 +43,8 @@ type root struct {
 	ACME *acmeBlock `hcl:"acme,block"`
 	// How much [output of instances](../services/logs.md) the node keeps, and where it sends a copy.
 	Output *outputBlock `hcl:"output,block"`
+	// What a [drill or a rehearsal](../data/drills.md#limits) may use while this node is the leader.
+	Drills *drillsBlock `hcl:"drills,block"`
 	// The log of instard, which goes to standard error.
 	Log *logBlock `hcl:"log,block"`
 
@@ -140,7 +142,7 @@ type roleBlock struct {
 	Services []string `hcl:"services,optional"`
 	// A deployer or a viewer [reads only its services](../operation/security.md#limited-reads).
 	LimitReads bool `hcl:"limit_reads,optional"`
-	// Additional permissions: `policy-exceptions`, `vulnerability-triage` or `sessions`.
+	// Additional permissions: `policy-exceptions`, `vulnerability-triage`, `sessions` or `exec`.
 	Allow []core.Permission `hcl:"allow,optional"`
 	Range hcl.Range         `hcl:",def_range"`
 }
@@ -222,6 +224,18 @@ type outputBlock struct {
 	// A file with the CA of a `tls://` server, if the system does not trust it.
 	Root  string    `hcl:"root,optional"`
 	Range hcl.Range `hcl:",def_range"`
+}
+
+type drillsBlock struct {
+	// The directory for the restored data. Without it, that is `drills` in the data directory.
+	Dir string `hcl:"dir,optional"`
+	// The limit of memory, such as `"4GiB"`. Without it, a drill gets half of what is available when it begins.
+	Memory string `hcl:"memory,optional"`
+	// The limit of CPU, in cores. Without it, a drill gets three quarters of the machine.
+	CPU float64 `hcl:"cpu,optional"`
+	// The time after which a drill fails. Without it, that is two hours.
+	Timeout string    `hcl:"timeout,optional"`
+	Range   hcl.Range `hcl:",def_range"`
 }
 
 type logBlock struct {

@@ -90,3 +90,12 @@ func Deadline(r *core.BackupRepository) (deadline time.Time) {
 	}
 	return deadline
 }
+
+// DrillDeadline returns when the drill of a schedule is overdue; zero: never. It gets as much time as its backup.
+func DrillDeadline(s *core.BackupSchedule) time.Time {
+	due := firstAfter(s, s.Drilled)
+	if s.Drill == nil || due.IsZero() {
+		return time.Time{}
+	}
+	return due.Add(2 * grace)
+}

@@ -127,6 +127,14 @@ func copiesBehind(r state.Reader, service string) int {
 	return max(0, behind)
 }
 
+// neverDrilled is the age of a drill that has not happened.
+const neverDrilled = 100 * 365 * 24 * time.Hour
+
+func drillAge(r state.Reader, service string, now time.Time) core.Duration {
+	last, _ := state.LastDrill(r, service)
+	return core.Duration(min(max(now.Sub(last.Good).Truncate(time.Second), 0), neverDrilled))
+}
+
 // RunningService returns a service as it runs, and false if it has no active revision or is being deleted.
 func RunningService(r state.Reader, name string, now time.Time) (policy.Service, bool) {
 	svc, ok := state.Services.Get(r, name)
@@ -136,6 +144,7 @@ func RunningService(r state.Reader, name string, now time.Time) (policy.Service,
 	out, runs := serviceWith(r, &svc, svc.Active, now)
 	// Only here: a copy that is behind must keep no revision from starting.
 	out.Declared.CopiesBehind = copiesBehind(r, name)
+	out.Declared.DrillAge = drillAge(r, name, now)
 	return out, runs
 }
 

@@ -1,6 +1,7 @@
 // Package backup has what brings an earlier state back. Each part is a package with its commands, loop and routes:
 //
 //   - repository: backups of everything in a restic repository, and the restore of volumes from there.
+//   - drill: the restore of such a backup in a sandbox, as a test.
 //   - checkpoint: a named point of the log, and the return of all services to it. It needs no file.
 //   - snapshot: a file with the whole state of the cluster. Operators and schedules save, verify and prune them.
 //   - restore: the step that replaces the state by a snapshot. It freezes the cluster, and begins a recovery.

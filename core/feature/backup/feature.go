@@ -15,6 +15,7 @@ import (
 	"github.com/instarhq/instar/core/cluster/secrets"
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/feature/backup/checkpoint"
+	"github.com/instarhq/instar/core/feature/backup/drill"
 	"github.com/instarhq/instar/core/feature/backup/recovery"
 	"github.com/instarhq/instar/core/feature/backup/repository"
 	"github.com/instarhq/instar/core/feature/backup/restore"
@@ -64,6 +65,7 @@ type Config struct {
 	Artifacts *artifacts.Exchange
 	Secrets   *secrets.Service
 	Scratch   snapshot.Scratch
+	Drills    drill.Config
 	// CatchUp returns when the store has everything that was committed before the call.
 	CatchUp  func(context.Context) error
 	Stopping <-chan struct{} // closed when the daemon ends
@@ -103,7 +105,7 @@ func New(c Config) (Feature, error) {
 	return Feature{
 		Backups: &repository.Service{
 			State: c.State, Engine: c.Engine, Node: c.Transfers, Secrets: c.Secrets, Volumes: c.Volumes, Maker: maker,
-			Now: c.Wall,
+			Artifacts: c.Artifacts, Drills: c.Drills, Now: c.Wall,
 		},
 		Checkpoints: &checkpoint.Commands{State: c.State, Engine: c.Engine, History: c.Store, Now: c.Now},
 		Snapshots: &snapshot.Service{

@@ -34,7 +34,7 @@ func (*Feature) Loops() []loop.Loop {
 		Watches: []core.Kind{
 			core.KindPolicySet, core.KindNode, core.KindAssessment, core.KindMatching, core.KindTriage,
 			core.KindSignatures, core.KindService, core.KindScaling, core.KindInstance, core.KindInstanceStatus,
-			core.KindVolumeReplica, core.KindNodeStatus,
+			core.KindVolumeReplica, core.KindNodeStatus, core.KindBackupRepository,
 		},
 		Writes: []core.Kind{
 			core.KindViolation, core.KindException, core.KindRefusal, core.KindTriage, core.KindPolicySet,

@@ -8,7 +8,9 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/retention"
+	"github.com/instarhq/instar/core/observe/problems"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // ofBackups says what would be left after the loss of all nodes.
@@ -18,7 +20,7 @@ func (f *Facts) ofBackups() []core.Risk {
 		out = finding(core.SeverityWarning, "instar backup init ADDRESS, then instar backup schedule",
 			"no backups are set up")
 	}
-	return append(out, f.ofDrill()...)
+	return slices.Concat(out, f.ofBackupDrills(), f.ofDrill())
 }
 
 func (f *Facts) age(since time.Time) core.Duration {
@@ -92,6 +94,31 @@ func (f *Facts) ofSchedules() (out []core.Risk) {
 		out = append(out, finding(severity, hint, "the last snapshot of schedule %s is %s old", name, age)...)
 	}
 	return out
+}
+
+// ofBackupDrills says what a restore has cost each service, and names those for which that is unknown.
+func (f *Facts) ofBackupDrills() []core.Risk {
+	if _, err := state.BackupRepository(f.View); err != nil {
+		return nil
+	}
+
+	out := problems.OfDrills(f.View, f.Now)
+	var never []string
+	for name := range state.Services.All(f.View) {
+		switch last, isKnown := state.LastDrill(f.View, name); {
+		case !isKnown:
+			never = append(never, name)
+		case last.Outcome != core.DrillFailed:
+			message := fmt.Sprintf("the drill of %s, %s ago: %s", name, f.age(last.At), last.Text())
+			out = append(out, core.Risk{Severity: core.SeverityNotice, Service: name, Message: message})
+		}
+	}
+
+	if len(never) == 0 {
+		return out
+	}
+	return append(out, finding(core.SeverityNotice, "instar backup drill",
+		"no drill has tested the backup of %s", english.Some(never, 5))...)
 }
 
 func (f *Facts) ofDrill() []core.Risk {

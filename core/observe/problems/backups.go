@@ -36,6 +36,7 @@ func backupRisks(v *state.View, now time.Time) (out []core.Risk) {
 		out = append(out, risk(core.ProblemBackupOverdue, core.SeverityCritical, "instar backup status",
 			"a complete backup is overdue since %s", deadline.UTC().Format(layout)))
 	}
+	out = append(out, OfDrills(v, now)...)
 	return append(out, unsavedRisk(v)...)
 }
 

@@ -3,6 +3,7 @@ package restic
 import (
 	"maps"
 	"net/url"
+	"os"
 	"path"
 	"regexp"
 	"slices"
@@ -35,6 +36,17 @@ func Redact(text string) string { return urlPassword.ReplaceAllString(text, "$1:
 func CredentialNames(address string) []string {
 	kind, _, _ := strings.Cut(address, ":")
 	return credentials[kind]
+}
+
+// StoreVariables returns the settings of stores in the environment of this process.
+func StoreVariables() map[string]string {
+	env := map[string]string{}
+	for _, variable := range os.Environ() {
+		if name, value, _ := strings.Cut(variable, "="); allowedVariable.MatchString(name) {
+			env[name] = value
+		}
+	}
+	return env
 }
 
 // addressWithLogin puts the credentials of a REST server into the address, unless that has some. restic reads their

@@ -92,6 +92,19 @@ func (r *Repository) run(ctx context.Context, c call) error {
 	return nil
 }
 
+// Invocation is how restic is called for a repository, without a command. It is secret.
+type Invocation struct{ Args, Env []string }
+
+// Invocation returns what another process needs to call restic as this one does, but without its cache.
+func (r *Repository) Invocation() (Invocation, error) {
+	program, err := exec.LookPath("restic")
+	if err != nil {
+		return Invocation{}, Program{Version: NotInstalled}.Check(r.Address)
+	}
+	plain := Repository{Access: r.Access}
+	return Invocation{Args: append([]string{program}, plain.options()...), Env: plain.environment()}, nil
+}
+
 func (r *Repository) options() []string {
 	options := []string{"--no-cache"}
 	if r.CacheDir != "" {

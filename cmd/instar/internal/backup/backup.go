@@ -27,6 +27,7 @@ func (u commands) backupCommand() *cli.Command {
 				Action:      connect.NoArgument(u.backupCreate),
 			},
 			u.backupRestoreCommand(),
+			u.backupDrillCommand(),
 			{
 				Name: "check", Usage: "verify the repository, and read its data",
 				Description: "Example:\n  instar backup check -percent 10",

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -87,6 +89,10 @@ func (u commands) backupStatus(c *cli.Context, api *client.Client) (err error) {
 		}
 		for i := range s.Schedules {
 			u.Say("  %s\n", scheduleText(&s.Schedules[i]))
+		}
+		for _, name := range slices.Sorted(maps.Keys(s.Drills)) {
+			last := s.Drills[name]
+			u.Say("  drill of %s at %s: %s\n", name, localTime(last.At), table.Clean(last.Text()))
 		}
 		t := table.New("JOB", "ACTION", "BY", "STATE")
 		for _, j := range s.Jobs {

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"maps"
@@ -45,6 +46,8 @@ func (u commands) backupSetupCommands() []*cli.Command {
 				&cli.StringFlag{Name: "zone", Value: "UTC", Usage: "the time `ZONE` of -at"},
 				&cli.IntFlag{Name: "keep-last", Usage: "keep the latest `N` backups"},
 				keep("daily", "days"), keep("weekly", "weeks"), keep("monthly", "months"), keep("yearly", "years"),
+				&cli.BoolFlag{Name: "drill", Usage: "run a drill after each backup"},
+				&cli.StringSliceFlag{Name: "drill-service", Usage: "as -drill, but only of this `SERVICE` (may be repeated)"},
 				&cli.BoolFlag{Name: "delete", Usage: "delete the schedule; its backups stay"},
 				ui.ReasonFlag(),
 			},
@@ -182,6 +185,9 @@ func (u commands) backupSchedule(c *cli.Context, api *client.Client, name string
 		Last: c.Int("keep-last"), Daily: c.Int("keep-daily"), Weekly: c.Int("keep-weekly"),
 		Monthly: c.Int("keep-monthly"), Yearly: c.Int("keep-yearly"),
 	}}
+	if c.Bool("drill") || c.IsSet("drill-service") {
+		s.Drill = &core.BackupDrillRequest{Services: ui.ListFlag(c, "drill-service")}
+	}
 	receipt, err := api.PutBackupSchedule(c.Context, connect.Write(c), s)
 	if err != nil {
 		return err
@@ -223,5 +229,10 @@ func scheduleText(s *core.BackupSchedule) string {
 	if kept == nil {
 		kept = []string{"all"}
 	}
-	return fmt.Sprintf("schedule %s runs at %q %s, and keeps %s", s.Name, s.At, s.Zone, english.And(kept))
+
+	text := fmt.Sprintf("schedule %s runs at %q %s, and keeps %s", s.Name, s.At, s.Zone, english.And(kept))
+	if s.Drill != nil {
+		text += "; a drill of " + cmp.Or(english.And(s.Drill.Services), "all services") + " follows"
+	}
+	return text
 }

@@ -30,7 +30,7 @@ func (u commands) applyCommand() *cli.Command {
 			"Example:\n  instar apply shop.hcl -var version=2\n  instar apply compose.yaml -prune",
 		Flags: append(sourceFlags(), append(follow.RolloutFlags(),
 			&cli.BoolFlag{Name: "yes", Aliases: []string{"y", "auto-approve"}, Usage: "do not ask"},
-			uploadFlag(), pruneFlag(), ui.ReasonFlag())...),
+			uploadFlag(), rehearseFlag(), pruneFlag(), ui.ReasonFlag())...),
 		Action: connect.Action(u.apply),
 	}
 }
@@ -184,6 +184,9 @@ func (u commands) apply(c *cli.Context, api *client.Client) error {
 		if err := u.PrintPlan(&plan); err != nil {
 			return err
 		}
+	}
+	if c.Bool("rehearse") {
+		return u.rehearse(c, api, uploads, set, &plan)
 	}
 	hasChanges := plan.Changes() || len(set.Drops) > 0
 	if hasChanges && ui.RefusedPlan(&plan) == nil { // otherwise the daemon refuses, and records that

@@ -54,7 +54,7 @@ func checkBegin(r state.Reader, job *core.BackupJob) error {
 	switch {
 	case err != nil:
 		return err
-	case stored.Paused && job.Action != core.BackupRestore:
+	case stored.Paused && job.Action != core.BackupRestore && !job.Action.UsesSandbox():
 		return core.Errorf(core.CodeConflict, "backups are paused since the restore of this cluster, which may be a trial").
 			WithHint("if the original cluster does not run any more: instar backup resume")
 	case stored.AppendOnly && job.Action == core.BackupPrune:
@@ -62,6 +62,9 @@ func checkBegin(r state.Reader, job *core.BackupJob) error {
 			WithHint("use restic on a machine that may delete; docs/data/backups.md has the commands")
 	}
 	for _, other := range runningJobs(r) {
+		if job.Action == core.BackupDrill && other.Schedule != job.Schedule {
+			continue // it may be about other services
+		}
 		if other.Action == job.Action && other.Service == job.Service && job.Action != core.BackupPrune {
 			return errRunning(&other)
 		}
@@ -116,6 +119,7 @@ func (s *Service) Cancel(ctx context.Context, meta core.Meta, name string) (core
 			}
 		}
 		job.Failure = "cancelled by " + meta.Principal
+		s.changes.Delete(name)
 		s.end(tx, job)
 		return nil
 	})
@@ -147,7 +151,7 @@ func noteFailure(r *core.BackupRepository, action core.BackupAction, failure str
 }
 
 // waitsFor returns the job that must end before another one runs; nil: none. A prune would delete files that a restore
-// is about to read, so it steps back, and starts again afterwards.
+// is about to read, so it steps back, and starts again afterwards. A backup does not wait for a drill.
 func waitsFor(running []core.BackupJob, job *core.BackupJob) *core.BackupJob {
 	if job.Action == core.BackupRestore {
 		return nil
@@ -155,6 +159,9 @@ func waitsFor(running []core.BackupJob, job *core.BackupJob) *core.BackupJob {
 	isEarlier := true
 	for i, other := range running {
 		isEarlier = isEarlier && other.Name != job.Name
+		if job.Action == core.BackupCreate && other.Action.UsesSandbox() {
+			continue
+		}
 		isRestore := other.Action == core.BackupRestore
 		if isRestore && job.Action == core.BackupPrune || !isRestore && isEarlier {
 			return &running[i]
@@ -164,7 +171,7 @@ func waitsFor(running []core.BackupJob, job *core.BackupJob) *core.BackupJob {
 }
 
 // jobView adds what a job does now.
-func jobView(r state.Reader, job core.BackupJob) core.BackupJobView {
+func (s *Service) jobView(r state.Reader, job core.BackupJob) core.BackupJobView {
 	view := core.BackupJobView{BackupJob: job, Transfers: transfersOf(r, job.Name)}
 	var doing []string
 	for _, t := range view.Transfers {
@@ -185,7 +192,7 @@ func jobView(r state.Reader, job core.BackupJob) core.BackupJobView {
 	case job.Action == core.BackupCreate && len(view.Transfers) > 0:
 		view.Progress = "saving the state of the cluster"
 	default:
-		view.Progress = "running"
+		view.Progress = cmp.Or(s.progress.get(job.Name), "running")
 	}
 	return view
 }

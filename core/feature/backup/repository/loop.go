@@ -94,6 +94,8 @@ func (r *runner) run(ctx context.Context, name string) {
 		err = r.check(ctx, &job)
 	case job.Action == core.BackupPrune:
 		err = r.prune(ctx, &job)
+	case job.Action.UsesSandbox():
+		err = r.drill(ctx, &job)
 	}
 	if ctx.Err() != nil {
 		return
@@ -109,7 +111,7 @@ func (r *runner) run(ctx context.Context, name string) {
 	}
 }
 
-// finish ends a job that was not cancelled. After a scheduled backup, it begins a prune.
+// finish ends a job that was not cancelled. After a scheduled backup, it begins a prune and a drill.
 func (r *runner) finish(tx *state.Tx, job *core.BackupJob, saved *core.Backup) error {
 	if current, _ := state.BackupJobs.Get(tx, job.Name); !current.IsRunning() {
 		return nil
@@ -120,9 +122,24 @@ func (r *runner) finish(tx *state.Tx, job *core.BackupJob, saved *core.Backup) e
 	}
 	tx.Describe(verb, fmt.Sprintf("%.*s", maxReason, cmp.Or(job.Failure, job.Result)))
 	r.end(tx, *job)
+
+	if job.Action.UsesSandbox() {
+		if job.Action == core.BackupRehearse || job.Drill.From != "" {
+			return nil // it says nothing about the newest backup
+		}
+		return change(tx, func(stored *core.BackupRepository) error {
+			noteDrill(tx, stored, job, r.now())
+			return nil
+		})
+	}
+
 	if prune := r.newJob(verb.By(loop.Principal, ""), core.BackupPrune); job.Schedule != "" && mayBegin(tx, &prune) {
 		state.BackupJobs.Put(tx, prune.Name, prune) // also after a failure, because the store may be full
 	}
+	if saved != nil {
+		r.beginScheduledDrill(tx, verb.By(loop.Principal, ""), job.Schedule)
+	}
+
 	isSample := job.Action == core.BackupCheck && job.Percent < 100 && job.Failure == "" // it may have missed the damage
 	if job.Action == core.BackupRestore || isSample {
 		return nil

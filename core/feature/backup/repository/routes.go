@@ -39,6 +39,18 @@ type restoreInput struct {
 	Body core.BackupRestoreRequest
 }
 
+type drillInput struct {
+	route.WriteInput
+	Body core.BackupDrillRequest
+}
+
+type rehearseInput struct {
+	route.WriteInput
+	Body struct {
+		Set core.Set `json:"set"`
+	}
+}
+
 type showInput struct {
 	From string `query:"from" maxLength:"63" doc:"The name of a backup, or a time in RFC 3339; default: the newest"`
 }
@@ -118,6 +130,20 @@ func (s *Service) commands() []route.Route {
 			return s.Restore(ctx, meta, in.Name, in.Body)
 		}),
 		route.Write(route.Operation{
+			ID: "drill-backup", Path: "POST /v1/backup/drill",
+			Summary: "Begin to restore a backup in a sandbox, and to check its services",
+			Roles:   route.Operators, Scope: route.WholeCluster, Verb: core.VerbBackupDrill,
+		}, func(ctx context.Context, meta core.Meta, in *drillInput) (core.BackupJobView, error) {
+			return s.Drill(ctx, meta, in.Body)
+		}),
+		route.Write(route.Operation{
+			ID: "rehearse", Path: "POST /v1/backup/rehearse",
+			Summary: "Begin to apply a set to the newest backup in a sandbox, and to roll it back",
+			Roles:   route.Admins, Scope: route.WholeCluster, Verb: core.VerbBackupRehearse,
+		}, func(ctx context.Context, meta core.Meta, in *rehearseInput) (core.BackupJobView, error) {
+			return s.Rehearse(ctx, meta, in.Body.Set)
+		}),
+		route.Write(route.Operation{
 			ID: "cancel-backup-job", Path: "POST /v1/backup/jobs/{name}/cancel",
 			Summary: "End a job on the repository",
 			Roles:   route.Operators, Scope: route.WholeCluster, Verb: core.VerbBackupCancel,
@@ -144,7 +170,7 @@ func (s *Service) reads() []route.Route {
 			Shows: []core.Kind{core.KindBackupJob, core.KindBackupTransfer, core.KindBackupStatus},
 		}, func(ctx context.Context, in *route.ListInput) (core.Page[core.BackupJobView], error) {
 			v := s.State.View()
-			views := route.Map(state.BackupJobs.All(v), func(j core.BackupJob) core.BackupJobView { return jobView(v, j) })
+			views := route.Map(state.BackupJobs.All(v), func(j core.BackupJob) core.BackupJobView { return s.jobView(v, j) })
 			return route.Page(ctx, *in, v.Seq(), views), nil
 		}),
 		route.JSON(route.Operation{
@@ -154,7 +180,7 @@ func (s *Service) reads() []route.Route {
 		}, func(_ context.Context, in *jobInput) (core.BackupJobView, error) {
 			v := s.State.View()
 			job, err := state.BackupJobs.Find(v, in.Name)
-			return jobView(v, job), err
+			return s.jobView(v, job), err
 		}),
 		route.JSON(route.Operation{
 			ID: "list-backups", Path: "GET /v1/backups",

@@ -24,15 +24,30 @@ func (s *Service) Schedule(ctx context.Context, meta core.Meta, want core.Backup
 	if k := want.Keep; min(k.Last, k.Daily, k.Weekly, k.Monthly, k.Yearly) < 0 {
 		return core.Receipt{}, core.Errorf(core.CodeInvalid, "the number of backups to keep must not be negative")
 	}
+	if want.Drill != nil {
+		if want.Drill.From != "" {
+			return core.Receipt{}, core.Errorf(core.CodeInvalid, "the drill of a schedule takes the newest backup")
+		}
+		if err := checkDrill(s.State.View(), want.Drill); err != nil {
+			return core.Receipt{}, err
+		}
+	}
+
 	return s.update(ctx, meta, func(r *core.BackupRepository) error {
 		if r.AppendOnly && want.Keep != (core.BackupKeep{}) {
 			return core.Errorf(core.CodeConflict, "the repository is append-only, so all backups stay").
 				WithHint("set the schedule without the flags -keep-…")
 		}
-		want.Since, want.Began = s.now(), time.Time{}
+		want.Since, want.Began, want.Drilled = s.now(), time.Time{}, time.Time{}
+		if want.Drill != nil {
+			want.Drilled = want.Since
+		}
 		for _, old := range r.Schedules {
 			if old.Name == want.Name && old.At == want.At && old.Zone == want.Zone {
 				want.Since, want.Began = old.Since, old.Began
+			}
+			if old.Name == want.Name && old.Drill != nil {
+				want.Drilled = old.Drilled
 			}
 		}
 		putSchedule(r, want)

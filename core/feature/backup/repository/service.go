@@ -13,7 +13,9 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/cluster/secrets"
 	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/feature/backup/drill"
 	"github.com/instarhq/instar/core/feature/backup/snapshot"
+	"github.com/instarhq/instar/core/node/artifacts"
 	"github.com/instarhq/instar/core/node/volumes/backups"
 	"github.com/instarhq/instar/core/state"
 )
@@ -35,6 +37,11 @@ type Service struct {
 	Volumes Volumes
 	Maker   snapshot.Maker
 	Now     func() time.Time
+
+	Artifacts *artifacts.Exchange
+	Drills    drill.Config
+	changes   unstored[*drill.Change]
+	progress  unstored[string]
 
 	// recent is the index that was last read or saved. A restore needs the same one as its plan.
 	recent atomic.Pointer[recentIndex]

@@ -31,7 +31,7 @@ const (
 type Check struct {
 	core.SmokeCheck
 	Route    core.RouteSpec
-	Revision int
+	Revision int // that has a preview; 0: the one that serves
 }
 
 // Run performs the check, with retries. The error describes the request and the response.
@@ -113,7 +113,9 @@ func request(ctx context.Context, c *Check, address string) (*http.Request, erro
 		req.Host = c.Route.ExampleHost()
 	}
 	req.Header.Set("User-Agent", "instar-smoke")
-	req.Header.Set(sdk.PreviewHeader, strconv.Itoa(c.Revision))
+	if c.Revision != 0 {
+		req.Header.Set(sdk.PreviewHeader, strconv.Itoa(c.Revision))
+	}
 	return req, nil
 }
 

@@ -2,7 +2,7 @@
 
 import { attempt, get, ifExists, list, write } from '../lib/api.js';
 import { h } from '../lib/dom.js';
-import { bytes, dateTime } from '../lib/format.js';
+import { bytes, dateTime, period } from '../lib/format.js';
 import { canAudit, canOperate } from '../lib/session.js';
 import { newestFirst } from '../lib/time.js';
 import { changeButton } from '../ui/dialog.js';
@@ -41,7 +41,8 @@ export function backupReader(page) {
 /** @returns {import('../lib/page.js').View} */
 export function backupsView(page) {
   const read = backupReader(page);
-  return { title: 'Backups', polls: true, load: () => Promise.all([read(), loadRisks('backup_')]), render };
+  const load = () => Promise.all([read(), loadRisks('backup_', 'drill_')]);
+  return { title: 'Backups', polls: true, load, render };
 }
 
 const render = ([{ repository, jobs, catalog }, risks]) => [
@@ -54,12 +55,13 @@ const render = ([{ repository, jobs, catalog }, risks]) => [
     ? repositoryFacts(repository)
     : empty('Nothing is backed up. Begin with ', code('instar backup init'), '.')),
   repository && canAudit() && card('Backups', backupTable(catalog)),
+  repository && card('Drills', drillTable(repository), canOperate() && drillButton()),
   repository && card('Jobs', jobTable(jobs)),
 ];
 
-function scheduleLine({ name, at, zone, keep = {} }) {
+function scheduleLine({ name, at, zone, drill, keep = {} }) {
   const kept = Object.entries(keep).map(([kind, number]) => `${number} ${kind}`).join(', ');
-  return h('p', h('b', name), ' ', code(at), ' ', zone, muted(` · keeps ${kept || 'all'}`));
+  return h('p', h('b', name), ' ', code(at), ' ', zone, muted(` · keeps ${kept || 'all'}`, drill && ' · with a drill'));
 }
 
 function repositoryFacts({ address, append_only: isAppendOnly, complete, schedules, exclude }) {
@@ -121,6 +123,43 @@ export function backupTable({ items, error }, action) {
   });
 }
 
+const drillButton = () => changeButton({
+  label: 'Run a drill',
+  title: 'Run a drill',
+  effect: 'The leader restores the newest backup in a sandbox, and checks its services there. No service changes.',
+  send: (options) => write('POST', 'backup/drill', { ...options, body: {} }),
+});
+
+const OUTCOMES = {
+  passed: () => badge('passed', 'good'),
+  started: () => badge('started, data not checked', 'info'),
+  failed: () => badge('failed', 'bad'),
+  untested: () => badge('not tested', 'warn'),
+};
+
+const drillTable = ({ drills = {} }) => table({
+  label: 'Drills',
+  rows: Object.values(drills),
+  key: (row) => row.service,
+  none: 'No drill has tested a backup yet.',
+  columns: [
+    ['Service', (row) => serviceLinks([row.service], 'data')],
+    ['Outcome', (row) => OUTCOMES[row.outcome]?.()],
+    ['Details', ({ failure, notes = [] }) => [failure?.message, notes.map((note) => h('p', note))], 'wide'],
+    ['Age of data', (row) => row.data_age && period(row.data_age), 'number'],
+    ['Served after', (row) => row.served_after && period(row.served_after), 'number'],
+    ['When', (row) => ago(row.at)],
+  ],
+});
+
+/** The services that have failed in a drill or a rehearsal, with their last lines. */
+function failedServices(report) {
+  return [report, report?.change, report?.rollback]
+    .flatMap((step) => step?.services ?? [])
+    .filter(({ outcome }) => outcome === 'failed')
+    .map(({ service, failure: { message, logs } }) => [h('p', `${service}: ${message}`), logs && h('pre', logs.join('\n'))]);
+}
+
 function jobState({ ended, failure }) {
   if (!ended) return 'running';
   return failure ? 'failed' : 'succeeded';
@@ -143,7 +182,7 @@ export function jobTable(rows) {
     columns: [
       ['Job', (row) => [h('b', row.action), ' ', row.service]],
       ['State', (row) => badge(jobState(row))],
-      ['Result', (row) => row.failure ?? row.result ?? row.progress, 'wide'],
+      ['Result', (row) => [row.failure ?? row.result ?? row.progress, failedServices(row.report)], 'wide'],
       ['Started', (row) => ago(row.created)],
       canOperate() && rows.some((row) => !row.ended) && ['Action', stopButton, 'number'],
     ],

@@ -1,0 +1,224 @@
+package sandboxed
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/feature/backup/drill"
+	"github.com/instarhq/instar/core/platform/identity"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/english"
+)
+
+// rehearse applies the change to the running services, and rolls it back. It checks them after each step.
+func (r *run) rehearse(ctx context.Context, running []string) error {
+	if failed := describeFailed(r.plan); failed != "" {
+		return errors.New("the backup does not work even without the change" + failed)
+	}
+	if err := r.checkBackupFits(); err != nil {
+		return err
+	}
+
+	absent := drill.Plan{}
+	for name, s := range r.plan {
+		if !slices.Contains(running, name) {
+			absent[name] = s
+		}
+	}
+	set := r.tamedSet(absent)
+	if err := r.importArtifacts(ctx, &set); err != nil {
+		return err
+	}
+
+	began := time.Now()
+	admin := identity.WithCaller(ctx, identity.Caller{Principal: drill.Meta.Principal, Role: core.AccessAdmin})
+	change := deploy.Change{Meta: drill.Meta.WithVerb(core.VerbServiceApply), Set: set, Reason: "rehearsal"}
+	applied, err := r.Engine.SubmitPinned(admin, change)
+	if err != nil {
+		return errOldBackup(err.Error())
+	}
+	for _, d := range set.Services {
+		running = append(running, d.Name)
+	}
+	r.report.Change = &core.RehearsalStep{}
+	isGood, err := r.follow(ctx, r.report.Change, "the change: ", began, applied.Rollouts, running)
+	if err != nil || !isGood {
+		return err
+	}
+
+	began = time.Now()
+	rollbacks, err := r.rollBack(ctx, applied.Rollouts)
+	if err != nil {
+		return fmt.Errorf("the change works, but there is no way back: %w", err)
+	}
+	if len(rollbacks) == 0 {
+		return nil
+	}
+	running = slices.DeleteFunc(running, func(name string) bool { return r.plan[name] == nil }) // the new ones
+	r.report.Rollback = &core.RehearsalStep{}
+	_, err = r.follow(ctx, r.report.Rollback, "the rollback: ", began, rollbacks, running)
+	return err
+}
+
+func errOldBackup(why string) error {
+	return core.Errorf(core.CodeConflict, "the change does not fit the backup: %s", why).
+		WithHint("if production has changed since: instar backup create")
+}
+
+// checkBackupFits refuses to rehearse another change than production would get.
+func (r *run) checkBackupFits() error {
+	for _, p := range r.Change.Plan.Services {
+		svc, _ := state.Services.Get(r.State.View(), p.Service)
+		if svc.Active == 0 && p.From != 0 {
+			return errOldBackup("it lacks service " + p.Service)
+		}
+		if svc.Active != p.From && p.From != p.To {
+			return errOldBackup(fmt.Sprintf("it has revision %d of %s, and production has %d", svc.Active, p.Service, p.From))
+		}
+	}
+	return nil
+}
+
+// tamedSet returns the part of the change that the sandbox can run; for a drill, nothing.
+func (r *run) tamedSet(plan drill.Plan) core.Set {
+	if r.Change == nil {
+		return core.Set{}
+	}
+
+	set := r.Change.Set
+	set.Services, set.Addresses = nil, nil
+	for _, d := range r.Change.Set.Services {
+		i := slices.IndexFunc(r.Change.Plan.Services, func(p core.ServicePlan) bool { return p.Service == d.Name })
+		planned := r.Change.Plan.Services[i]
+		isAbsent := plan[d.Name] != nil && !plan[d.Name].IsOpen()
+		if drill.WhyUntestable(&d.Spec) != "" || isAbsent && planned.Action == core.ActionNone {
+			continue
+		}
+
+		d.Count, d.KeepCount = min(planned.Count, 1), false
+		if d.Scale != nil || d.Spec.EveryNode {
+			d.Count = 1
+		}
+		d.Spec, d.Scale, d.Patch, d.Adopt = plan.TameSpec(d.Spec, r.users[d.Name]), nil, nil, nil
+		set.Services = append(set.Services, d)
+	}
+	return set
+}
+
+func (r *run) importArtifacts(ctx context.Context, set *core.Set) error {
+	for _, d := range set.Services {
+		file, err := os.Open(r.ArtifactFile(&d.Spec))
+		if errors.Is(err, os.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+
+		r.say("loading the artifact of " + d.Name)
+		err = r.Artifacts.ImportPinned(ctx, d.Spec.Compute.Driver, d.Spec.Artifact.Digest, file)
+		if err := errors.Join(err, file.Close(), os.Remove(file.Name())); err != nil {
+			return fmt.Errorf("the artifact of %s: %w", d.Name, err)
+		}
+	}
+	return nil
+}
+
+// follow waits for rollouts, and then checks services. It reports whether none has failed.
+func (r *run) follow(
+	ctx context.Context, step *core.RehearsalStep, stage string, began time.Time, rollouts, services []string,
+) (bool, error) {
+	err := until(ctx, func() bool {
+		var doing []string
+		doing, step.Services = inspectRollouts(r.State.View(), rollouts)
+		if len(doing) > 0 {
+			r.say(stage + english.Some(doing, 3))
+		}
+		return len(doing) == 0 || len(step.Services) > 0
+	})
+	step.Took = since(began)
+	if err != nil || len(step.Services) > 0 {
+		return false, err
+	}
+
+	plan := r.currentPlan(services)
+	_, err = r.examine(ctx, plan, "after "+stage, func(all []core.ServiceDrill) {
+		for i := range all {
+			all[i].ServedAfter = 0 // the step has the time
+		}
+		step.Services = all
+	})
+	return describeFailed(plan) == "", err
+}
+
+func inspectRollouts(v *state.View, ids []string) (doing []string, failed []core.ServiceDrill) {
+	for _, id := range ids {
+		switch rollout, _ := state.Rollouts.Get(v, id); {
+		case rollout.Failure != nil || rollout.Phase > core.RolloutSucceeded:
+			failed = append(failed, core.ServiceDrill{
+				Service: rollout.Service, Revision: rollout.To, Outcome: core.DrillFailed,
+				Failure: cmp.Or(rollout.Failure, &core.Failure{Message: "its rollout is " + rollout.Phase.String()}),
+			})
+		case rollout.Phase != core.RolloutSucceeded:
+			doing = append(doing, rollout.Service+" is "+rollout.Phase.String())
+		}
+	}
+	return doing, failed
+}
+
+// currentPlan returns a plan with the revisions that serve now. The other services of the drill stay untested.
+func (r *run) currentPlan(services []string) drill.Plan {
+	plan, v := drill.Plan{}, r.State.View()
+	for name, s := range r.plan {
+		plan[name] = s
+	}
+	for _, name := range services {
+		svc, _ := state.Services.Get(v, name)
+		revision, _ := state.Revisions.Get(v, core.RevisionID(name, svc.Active))
+		s := &drill.Service{ServiceDrill: core.ServiceDrill{Service: name, Revision: svc.Active}, Spec: revision.Spec}
+		s.IsEmpty = r.plan[name] != nil && r.plan[name].IsEmpty
+		if r.plan[name] == nil && len(s.Spec.Volumes) > 0 {
+			s.Note("it is new, so no backup has data of its own")
+		}
+		if svc.Count == 0 {
+			s.Skip("it is scaled to 0")
+		}
+		plan[name] = s
+	}
+	return plan
+}
+
+// rollBack undoes the rollouts of the change that have replaced a revision. The data stays as it is.
+func (r *run) rollBack(ctx context.Context, rollouts []string) (begun []string, err error) {
+	for _, id := range rollouts {
+		rollout, _ := state.Rollouts.Get(r.State.View(), id)
+		isBegun := slices.ContainsFunc(begun, func(id string) bool { return strings.HasPrefix(id, rollout.Service+"/") })
+		onlyCatchesUp := slices.ContainsFunc(r.Change.Plan.Services, func(p core.ServicePlan) bool {
+			return p.Service == rollout.Service && p.From == p.To
+		})
+		if rollout.From == 0 || isBegun || onlyCatchesUp {
+			continue
+		}
+
+		var applied core.Applied
+		if e := rollout.Environment; e != nil {
+			applied, err = r.api.RollbackEnvironment(ctx, client.Write{}, e.Name)
+		} else {
+			applied, err = r.api.Rollback(ctx, client.Write{}, rollout.Service, rollout.From)
+		}
+		if err != nil {
+			return nil, err
+		}
+		begun = append(begun, applied.Rollouts...)
+	}
+	return begun, nil
+}

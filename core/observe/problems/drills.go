@@ -1,0 +1,39 @@
+package problems
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/retention"
+	"github.com/instarhq/instar/core/state"
+)
+
+// OfDrills returns the drills of backups that have failed, or are overdue.
+func OfDrills(r state.Reader, now time.Time) (out []core.Risk) {
+	const layout = "2006-01-02 15:04:05 MST"
+	repository, _ := state.BackupRepository(r) // without one, nothing fails or is due
+	if f, fails := repository.Failing[core.BackupDrill]; fails {
+		out = append(out, risk(core.ProblemDrillFailed, core.SeverityWarning, "remove the cause, then: instar backup drill",
+			"the backups are not tested since %s: %s", f.Since.Format(layout), f.Error))
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(repository.Drills)) {
+		if last, _ := state.LastDrill(r, name); last.Outcome == core.DrillFailed {
+			out = append(out, serviceRisk(name, core.ProblemDrillFailed, core.SeverityCritical,
+				"remove the cause, then: instar backup create; instar backup drill "+name,
+				"the drill of %s at %s has %s", name, last.At.Format(layout), last.Text()))
+		}
+	}
+
+	for _, s := range repository.Schedules {
+		if deadline := retention.DrillDeadline(&s); !deadline.IsZero() && now.After(deadline) {
+			command := strings.Join(append([]string{"instar backup drill"}, s.Drill.Services...), " ")
+			out = append(out, about(s.Name, risk(core.ProblemDrillOverdue, core.SeverityWarning, command,
+				"the drill of schedule %s is overdue since %s", s.Name, deadline.UTC().Format(layout))))
+		}
+	}
+	return out
+}
