@@ -105,6 +105,8 @@ archives:
       - src: packaging/instard.service
       - src: packaging/instar-shutdown.service
       - src: packaging/instar-release.service
+      - src: packaging/instar-drill.service
+      - src: packaging/instar-drill.timer
       - src: packaging/instar-mount.conf
       - src: packaging/instar-tunnel.conf
       - src: packaging/hello.hcl
@@ -149,6 +151,10 @@ nfpms:
         dst: /usr/lib/systemd/system/instar-shutdown.service
       - src: packaging/instar-release.service
         dst: /usr/lib/systemd/system/instar-release.service
+      - src: packaging/instar-drill.service
+        dst: /usr/lib/systemd/system/instar-drill.service
+      - src: packaging/instar-drill.timer
+        dst: /usr/lib/systemd/system/instar-drill.timer
       - src: packaging/instar-mount.conf
         dst: /usr/lib/systemd/system/mount.d/instar.conf
       - src: packaging/instar-tunnel.conf

@@ -19,6 +19,7 @@ data=$DPKG_ROOT${data:-/var/lib/instar}
 running=$(timeout 10 "$DPKG_ROOT/usr/bin/instar" instance list 2>/dev/null) || running=
 if [ -z "$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then
   systemctl disable --now instard.service
+  systemctl disable --now instar-drill.timer || true # an administrator may have masked it
   rm -f /run/instar-restart-failed # see postinstall.sh
 fi
 [ -e "$data/drivers.json" ] || exit 0 # no daemon ever ran
