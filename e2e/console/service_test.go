@@ -148,6 +148,10 @@ func (s *stage) testData(t *testing.T) {
 	p.see("create succeeded", "keeps 14 daily")
 	p.change("Check")
 	p.see("check succeeded")
+	if os.Geteuid() == 0 {
+		p.change("Run a drill")
+		p.see("ledger started, data not checked")
+	}
 	p.checkLayouts()
 	p.click("ledger")
 	restore("backup")

@@ -5,6 +5,7 @@
 // A backup counts from the finished snapshot of the volume until the command ends. A restore counts the whole command,
 // into a volume that is not in use; both sides have their files on disk then. The second backup follows a change of a
 // twentieth of the rows. The lost site counts from the start of an empty instard until the database answers a query.
+// A drill counts the whole command, with a task that makes the same query.
 package main
 
 import (
@@ -27,6 +28,7 @@ const (
 	restoreTime = "restore"
 	secondSize  = "second backup"
 	siteTime    = "lost site"
+	drillTime   = "drill"
 )
 
 // maxRatios are the targets for instar, relative to restic.
@@ -38,6 +40,7 @@ const siteAllowance = 30
 type options struct {
 	stores, dir  string
 	size, rounds int
+	onlyDrill    bool
 }
 
 // samples has the measurements by metric.
@@ -49,6 +52,7 @@ func main() {
 	flag.StringVar(&o.dir, "dir", "/var/tmp", "a folder on a disk with room for 16 times the size")
 	flag.IntVar(&o.size, "size", 1024, "the size of the table in MiB")
 	flag.IntVar(&o.rounds, "rounds", 3, "backups and restores of each side; the medians count")
+	flag.BoolVar(&o.onlyDrill, "only-drill", false, "compare only a drill with the restore of the site, in each round")
 	limit := flag.Duration("limit", 30*time.Minute, "fail after this time")
 	report.ParseFlags("-size 8 -rounds 1 -stores s3")
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -70,7 +74,7 @@ func run(ctx context.Context, o options) (err error) {
 	var rows []report.Row
 	var missed error
 	for store := range strings.SplitSeq(o.stores, ",") {
-		instar, restic, err := measure(ctx, s, store, o.rounds)
+		instar, restic, err := measure(ctx, s, store, o)
 		if err != nil {
 			return fmt.Errorf("%s: %w", store, err)
 		}
@@ -85,6 +89,11 @@ func run(ctx context.Context, o options) (err error) {
 
 // judge returns the rows of a store, and an error for each missed target.
 func judge(store string, instar, restic samples) (rows []report.Row, missed error) {
+	rows, missed = judgeDrill(store, instar)
+	if len(restic) == 0 {
+		return rows, missed
+	}
+
 	add := func(subject, metric string, value float64, unit string) {
 		rows = append(rows, report.Row{Case: store, Subject: subject, Metric: metric, Value: value, Unit: unit})
 	}
@@ -101,7 +110,6 @@ func judge(store string, instar, restic samples) (rows []report.Row, missed erro
 				fmt.Errorf("%s: %s: %.2f times restic; the target is %.1f", store, metric, ours/theirs, maxRatios[metric]))
 		}
 	}
-	add("instar", siteTime, instar[siteTime][0], "s")
 	if more := instar[siteTime][0] - report.Median(restic[restoreTime]); more > siteAllowance {
 		missed = errors.Join(missed,
 			fmt.Errorf("%s: a lost site takes %.0f s more than restic; the target is %d s", store, more, siteAllowance))

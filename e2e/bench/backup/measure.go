@@ -31,7 +31,7 @@ func (d *side) note(metric string, value float64) {
 }
 
 // measure runs everything on one store.
-func measure(ctx context.Context, s *site, store string, rounds int) (ours, theirs samples, err error) {
+func measure(ctx context.Context, s *site, store string, o options) (ours, theirs samples, err error) {
 	place := s.file("store")
 	if err := errors.Join(os.RemoveAll(place), os.Mkdir(place, 0o700)); err != nil {
 		return nil, nil, err
@@ -48,8 +48,13 @@ func measure(ctx context.Context, s *site, store string, rounds int) (ours, thei
 	}
 	instar := &side{name: "instar", backup: s.backUp, restore: s.restore, samples: samples{}}
 	restic := &side{name: "restic", backup: s.backUpBare, restore: s.restoreBare, samples: samples{}}
+	if o.onlyDrill {
+		instar.repository = place + "/instar"
+		return instar.samples, nil, measureOnlySite(ctx, s, instar, o.rounds)
+	}
+
 	sides := []*side{instar, restic}
-	for round := range rounds {
+	for round := range o.rounds {
 		instar.repository, restic.repository = fmt.Sprint(place, "/instar", round), fmt.Sprint(place, "/restic", round)
 		if err := s.initRepositories(ctx, instar.repository, restic.repository); err != nil {
 			return nil, nil, err
@@ -62,9 +67,7 @@ func measure(ctx context.Context, s *site, store string, rounds int) (ours, thei
 	if err := measureSecond(ctx, s, sides); err != nil {
 		return nil, nil, err
 	}
-	took, err := s.loseAndRestore(ctx, instar.repository)
-	instar.note(siteTime, took.Seconds())
-	return instar.samples, restic.samples, err
+	return instar.samples, restic.samples, measureSite(ctx, s, instar)
 }
 
 func runRound(ctx context.Context, sides []*side) error {

@@ -32,6 +32,11 @@ const declaration = `service "db" {
     listen   = "127.0.0.1:%[2]d"
     protocol = "tcp"
   }
+  task "rows" {
+    when    = "drill"
+    command = ["%[1]s/psql", "postgres://bench@127.0.0.1:%[2]d/postgres", "-c", "select id from noise limit 1"]
+    retries = 3
+  }
   rollout { bake = "0s" }
 }`
 
