@@ -11,6 +11,7 @@ import (
 	"github.com/instarhq/instar/core/daemon"
 	"github.com/instarhq/instar/core/daemon/nodeconfig"
 	"github.com/instarhq/instar/core/feature/acme"
+	"github.com/instarhq/instar/core/feature/patching/derive"
 	"github.com/instarhq/instar/core/node/output/archive"
 	"github.com/instarhq/instar/core/node/output/forward"
 	"github.com/instarhq/instar/core/observe/telemetry"
@@ -67,6 +68,10 @@ func configure(c *cli.Context) (daemon.Config, error) {
 	config.Console = daemon.Console{SSO: file.SSO, Certificate: file.Certificate, Key: file.Key}
 	config.Drills = drillConfig(file.Drills)
 	config.Maintain = maintenance(file)
+	config.Derive = map[string]derive.Command{}
+	for driver, block := range file.Derive {
+		config.Derive[driver] = derive.Command(block)
+	}
 	config.ACME = authorityOf(file.ACME) // with -dev there is none
 	if c.Bool("dev") {
 		config.Targets = daemon.DevTargets()

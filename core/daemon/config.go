@@ -17,6 +17,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/feature/acme"
 	"github.com/instarhq/instar/core/feature/backup/drill"
+	"github.com/instarhq/instar/core/feature/patching/derive"
 	"github.com/instarhq/instar/core/node/output/archive"
 	"github.com/instarhq/instar/core/node/output/forward"
 	"github.com/instarhq/instar/core/observe/telemetry"
@@ -65,6 +66,9 @@ type Config struct {
 	// Scanner is the program that reads the content of artifacts; default: instar-scanner in the directory of this
 	// binary.
 	Scanner string
+
+	// Derive has the commands with which patches derive artifacts, by compute driver.
+	Derive map[string]derive.Command
 
 	// Files has the content of the files of this configuration, by name, for backups.
 	Files map[string][]byte

@@ -33,6 +33,10 @@ func (d *Daemon) startFeatures(context.Context) error {
 	if err != nil {
 		return err
 	}
+	deriver, err := d.deriver()
+	if err != nil {
+		return err
+	}
 	now := d.clock.Now
 	engine := deploy.Config{State: d.state, DataDir: d.cfg.DataDir, Drivers: d.artifacts, Secrets: d.secrets, Now: now}
 	engine.Uploads, engine.Data = d.artifacts, d.artifacts
@@ -55,7 +59,7 @@ func (d *Daemon) startFeatures(context.Context) error {
 		Patching: patching.Feature{
 			Node: d.cfg.Node, State: d.state, Engine: d.engine, Artifacts: d.artifacts, Advisories: d.advisories,
 			SBOMs: &sbom.Importer{State: d.state, Documents: d.artifacts, Scanner: d.scanner, Now: now},
-			Now:   now, Voters: d.voters,
+			Now:   now, Voters: d.voters, Deriver: deriver,
 		},
 		Policies: policies.Feature{State: d.state, Engine: d.engine, History: d.store, Now: now},
 		Scaling: scaling.Feature{

@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"github.com/instarhq/instar/core/feature/patching/advisories"
+	"github.com/instarhq/instar/core/feature/patching/derive"
 	"github.com/instarhq/instar/core/feature/patching/machine"
 	"github.com/instarhq/instar/core/feature/patching/sbom"
 	"github.com/instarhq/instar/core/node/addresses"
@@ -34,6 +36,18 @@ func (d *Daemon) startSBOMs(context.Context) error {
 	d.background("documents", d.artifacts.KeepDocuments)
 	d.background("bills of materials", d.sboms.Run)
 	return nil
+}
+
+// deriver returns what derives artifacts while this node is the leader.
+func (d *Daemon) deriver() (*derive.Runner, error) {
+	record, err := d.dir.ReadNode()
+	if err != nil {
+		return nil, err
+	}
+	return &derive.Runner{
+		Node: d.cfg.Node, Dir: filepath.Join(d.dir.File(unpackDir), "derive"), Commands: d.cfg.Derive,
+		Targets: record.Targets, Drivers: d.host.Drivers, Artifacts: d.artifacts, Logger: d.log.Named("derive"),
+	}, nil
 }
 
 // startMachine reports the packages of the machine, and updates them when a patch requests it.

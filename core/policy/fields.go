@@ -86,6 +86,8 @@ var (
 	artifactKind = known.define("artifact", "What instances run.",
 		text("source", "as declared: a path, a URL or an image reference", func(a *core.Artifact) string { return a.Source }),
 		text("digest", "`sha256:…`, as it was pinned", func(a *core.Artifact) string { return string(a.Digest) }),
+		text("parent", "the digest from which a patch has derived it; empty if it is not derived",
+			func(a *core.Artifact) string { return string(a.Parent) }),
 		text("checksum", "`sha256:…`, as declared; empty without one", func(a *core.Artifact) string { return a.Checksum }),
 		text("registry", "host of the registry or server that it comes from, with the port if there is one; "+
 			"`docker.io` for an image without a host; empty for a path",

@@ -27,8 +27,9 @@ type Config struct {
 	Metrics    string // where Prometheus is answered without credentials
 	LogLevel   string
 	LogJSON    bool
-	Maintain   *Maintenance // nil: nothing brings the machine up to date
-	Volumes    []string     // directories that services may name as sources of volumes
+	Maintain   *Maintenance      // nil: nothing brings the machine up to date
+	Volumes    []string          // directories that services may name as sources of volumes
+	Derive     map[string]Derive // by compute driver
 	// ReservedVolumes has sources of volumes that only the listed services may name.
 	ReservedVolumes map[string][]string
 	// OutputLimits bound the kept output of instances. OutputReceiver gets a copy, unless it is nil.

@@ -35,6 +35,9 @@ type root struct {
 	Telemetry *telemetryBlock `hcl:"telemetry,block"`
 	// How `instar patch run -nodes` [updates this machine](../operation/patching.md#the-machines-of-the-nodes).
 	Maintenance *maintenanceBlock `hcl:"maintenance,block"`
+	// How a patch [derives artifacts](../operation/derived-images.md) of a compute driver. Every voter needs the same
+	// blocks.
+	Derive []deriveBlock `hcl:"derive,block"`
 	// The [directories of this node](../data/volumes.md#directories-of-the-node) that services may use as the `source` of
 	// a volume.
 	Volumes *volumesBlock `hcl:"volumes,block"`
@@ -159,6 +162,18 @@ type maintenanceBlock struct {
 	Timeout string `hcl:"timeout,optional"`
 	// The directory in which instard finds the file system of the machine, with its packages, if that is not `/`.
 	Root string `hcl:"root,optional"`
+}
+
+type deriveBlock struct {
+	Driver string `hcl:"driver,label"`
+	// The full path of [the program](../operation/derived-images.md#your-own-command), and its arguments. Required,
+	// except for `docker`.
+	Command []string `hcl:"command,optional"`
+	// Variables for the command, such as [mirrors and proxies](../operation/derived-images.md#mirrors).
+	Env map[string]string `hcl:"env,optional"`
+	// How long one artifact may take. Without it, the limit is 30 minutes.
+	Timeout string    `hcl:"timeout,optional"`
+	Range   hcl.Range `hcl:",def_range"`
 }
 
 type volumesBlock struct {

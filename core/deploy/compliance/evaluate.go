@@ -195,7 +195,7 @@ func serviceWith(r state.Reader, svc *core.Service, number int, now time.Time) (
 
 // SignaturesOf returns the signatures of a service's artifact at the last apply; nil: they were never searched.
 func SignaturesOf(r state.Reader, s *core.Spec) *core.Signatures {
-	found, is := state.Signatures.Get(r, core.BillID(s.Compute.Driver, s.Artifact.Digest))
+	found, is := state.Signatures.Get(r, core.BillID(s.Compute.Driver, s.Artifact.Origin().Digest))
 	if !is {
 		return nil
 	}
