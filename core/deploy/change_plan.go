@@ -44,10 +44,10 @@ func planServices(_ context.Context, a *attempt) error {
 		if err != nil {
 			return err
 		}
-		sp.Origin = a.origins[d.Name]
+		sp.Origin, sp.Image = a.origins[d.Name], a.images[d.Name]
 		if a.onlyPlan && !a.Derived {
 			limits := core.LimitsNotKept(&d.Spec, state.Nodes.All(a.r))
-			sp.Warnings = slices.Concat(sp.Warnings, a.warnings[d.Name], limits)
+			sp.Warnings = slices.Concat(sp.Warnings, a.warnings[d.Name], warnOfImage(&sp, &d.Spec), limits)
 			warnOfSource(a.r, a.Meta.Principal, &sp)
 			spec.AddConfigTexts(sp.Diff, a.findConfig)
 		}
