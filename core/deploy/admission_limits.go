@@ -124,11 +124,16 @@ func newerAttributes(s *proposed) []attribute {
 		{core.LevelResilience, "copies in a volume", isNew && hasCopies(rev)},
 		{core.LevelResilience, "from in a volume", isNew && borrowsVolume(rev)},
 		{core.LevelKeeping, "exact in a redirect", isNew && slices.ContainsFunc(rev.Routes, hasExactRedirect)},
+		{core.LevelKeeping, core.InstancesEveryNode, isNew && rev.EveryNode},
 		{core.LevelKeeping, "project", isNew && rev.Project != ""},
 		{core.LevelKeeping, "early in a port", isNew && slices.ContainsFunc(rev.Ports, isEarly)},
+		{core.LevelKeeping, "a task for drills", isNew && len(rev.DrillTasks()) > 0},
+		{core.LevelKeeping, "allow_loopback", isNew && slices.ContainsFunc(rev.Health, allowsLoopback)},
 		{core.LevelKeeping, "start_deadline", isNew && rollout.StartDeadline != 0},
 	}
 }
+
+func allowsLoopback(c core.HealthCheck) bool { return c.AllowLoopback }
 
 func isEarly(p core.Port) bool { return p.Early }
 

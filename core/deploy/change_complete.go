@@ -112,6 +112,13 @@ func (e *Engine) checkWorkloads(ctx context.Context, r state.Reader, set core.Se
 	targets := planning.ComputeTargets(r)
 	for i := range set.Services {
 		d := &set.Services[i]
+		if d.Spec.EveryNode && !e.isServing(r, d) {
+			if err := e.checkEveryNode(ctx, r, d); err != nil {
+				return core.Errorf(core.CodeInvalid, "service %q, %w", d.Name, err).WithObject(core.KindService, d.Name)
+			}
+			continue
+		}
+
 		hasSource := slices.ContainsFunc(d.Spec.Volumes, func(v core.VolumeSpec) bool { return v.Source != "" })
 		if !hasSource && !can(r, core.DriverCompute, d.Spec.Compute.Driver, sdk.CapCheck) || e.isServing(r, d) {
 			continue

@@ -44,6 +44,9 @@ func (e *Engine) completeDeclared(
 	case d.KeepCount && exists:
 		d.Count = svc.Count
 	}
+	if d.Spec.EveryNode {
+		d.Count = countNodes(r, &d.Spec)
+	}
 	if d.Spec.Single {
 		d.Count = min(d.Count, 1)
 	}

@@ -38,6 +38,10 @@ func (e *Engine) Rollback(ctx context.Context, meta core.Meta, service string, t
 // again; they have overrides.
 func (e *Engine) Scale(ctx context.Context, meta core.Meta, service string, count int) (core.Applied, error) {
 	applied, err := e.UpdateService(ctx, meta, service, func(s *ServiceTx) (rollout.Change, error) {
+		if desired := s.View.Specs[s.View.Service.Revision]; desired != nil && desired.EveryNode {
+			return rollout.Change{}, core.Errorf(core.CodeConflict, "service %q has one instance on every node", service).
+				WithObject(core.KindService, service).WithHint("select its nodes with a constraint block")
+		}
 		if scalesItself(s.Tx, service) && count != s.View.Service.Count {
 			return rollout.Change{}, core.Errorf(core.CodeConflict, "service %q has automatic scaling", service).
 				WithObject(core.KindService, service).

@@ -92,7 +92,9 @@ func isText(data []byte) bool { return utf8.Valid(data) && !slices.Contains(data
 
 func (x *exporter) service(d *core.Declared) {
 	s := x.spec
-	if !d.KeepCount && (d.Scale == nil || d.Scale.Mode == core.ScaleObserves) {
+	if s.EveryNode {
+		x.text("instances", core.InstancesEveryNode, "")
+	} else if !d.KeepCount && (d.Scale == nil || d.Scale.Mode == core.ScaleObserves) {
 		x.number("count", d.Count, -1)
 	}
 	if s.Single && exclusiveVolume(s) == "" {
@@ -231,6 +233,7 @@ func (x *exporter) health() {
 			x.duration("timeout", h.Timeout, defaultTimeout)
 			x.duration("healthy_for", h.HealthyFor, usual.HealthyFor.Std())
 			x.number("failures", h.Failures, defaultFailures)
+			x.flag("allow_loopback", h.AllowLoopback)
 			x.textMap("headers", h.Headers, hclString)
 		})
 	}

@@ -8,7 +8,7 @@ import (
 
 func (x *exporter) rollout(patch *core.PatchSpec) {
 	r := &x.spec.Rollout
-	x.text("strategy", string(r.Strategy), string(defaultStrategy(x.spec.Single)))
+	x.text("strategy", string(r.Strategy), string(defaultStrategy(x.spec)))
 	x.duration("bake", r.Bake, defaultBake)
 	if r.Strategy != core.StrategyRolling && r.Strategy != core.StrategyRecreate {
 		x.duration("keep_previous", r.KeepPrevious, defaultKeep)
@@ -17,8 +17,9 @@ func (x *exporter) rollout(patch *core.PatchSpec) {
 	if r.MaxErrorRate != 0 {
 		x.set("max_error_rate", hclFloat(r.MaxErrorRate))
 	}
-	x.text("max_surge", string(r.MaxSurge), string(defaultSurge))
-	x.text("max_unavailable", string(r.MaxUnavailable), "0")
+	surge, unavailable := defaultBounds(x.spec)
+	x.text("max_surge", string(r.MaxSurge), string(surge))
+	x.text("max_unavailable", string(r.MaxUnavailable), string(unavailable))
 	if r.Hold != core.DefaultHold.Timeout {
 		x.duration("hold", r.Hold, 0)
 	}

@@ -55,6 +55,9 @@ func flatten(s *core.Spec) []leaf {
 		{sectionDriver, f.driver},
 		{sectionCompute, func(s *core.Spec) { f.config("compute", s.Compute.Config) }},
 		{sectionPort, func(s *core.Spec) {
+			if s.EveryNode {
+				f.word("instances", core.InstancesEveryNode)
+			}
 			if s.Single {
 				f.word("instances", core.InstancesSingle)
 			}

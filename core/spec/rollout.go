@@ -37,7 +37,7 @@ func (s *serviceDecoder) rollout() {
 	block := s.one("rollout")
 	r := &s.spec.Rollout
 	if block == nil {
-		*r = defaultRollout(s.spec.Single)
+		*r = defaultRollout(s.spec)
 		return
 	}
 	plain := *block
@@ -45,7 +45,7 @@ func (s *serviceDecoder) rollout() {
 	steps, rest := takeBlocks(rest, "step")
 	plain.Body = rest
 	f := s.read(&plain, rolloutSchema, s.at("rollout")...)
-	r.Strategy = core.Strategy(f.text("strategy", string(defaultStrategy(s.spec.Single))))
+	r.Strategy = core.Strategy(f.text("strategy", string(defaultStrategy(s.spec))))
 	r.Bake = f.duration("bake", defaultBake, true)
 	keep := defaultKeep
 	if r.Strategy == core.StrategyRolling || r.Strategy == core.StrategyRecreate {
@@ -82,22 +82,33 @@ func (s *serviceDecoder) rollout() {
 	}
 }
 
-// defaultStrategy depends on whether the service must run once.
-func defaultStrategy(single bool) core.Strategy {
-	if single {
+// defaultStrategy depends on whether two instances may run beside each other.
+func defaultStrategy(s *core.Spec) core.Strategy {
+	switch {
+	case s.EveryNode:
+		return core.StrategyRolling
+	case s.Single:
 		return core.StrategyRecreate
 	}
 	return core.StrategyBlueGreen
 }
 
-func defaultRollout(single bool) core.RolloutSpec {
+// defaultBounds returns the defaults of max_surge and max_unavailable.
+func defaultBounds(s *core.Spec) (surge, unavailable core.Bound) {
+	if s.EveryNode {
+		return "0", "1"
+	}
+	return defaultSurge, "0"
+}
+
+func defaultRollout(s *core.Spec) core.RolloutSpec {
 	r := core.RolloutSpec{
-		Strategy:         defaultStrategy(single),
+		Strategy:         defaultStrategy(s),
 		Bake:             core.Duration(defaultBake),
 		KeepPrevious:     core.Duration(defaultKeep),
 		ProgressDeadline: core.Duration(defaultProgress),
 	}
-	if single {
+	if s.Single || s.EveryNode {
 		r.KeepPrevious = 0
 	}
 	return r
@@ -109,12 +120,13 @@ func normaliseRollout(s *core.Spec) {
 		len(r.Smoke) == 0 && r.StartDeadline == 0 &&
 		r.MaxSurge == "" && r.MaxUnavailable == "" && r.Hold == 0 && r.Sticky == 0 && len(r.Canary) == 0 &&
 		r.Analysis == nil && r.Approval == nil {
-		*r = defaultRollout(s.Single)
+		*r = defaultRollout(s)
 	}
-	r.Strategy = cmp.Or(r.Strategy, defaultStrategy(s.Single))
+	r.Strategy = cmp.Or(r.Strategy, defaultStrategy(s))
 	r.ProgressDeadline = defaulted(r.ProgressDeadline, defaultProgress)
 	if r.Strategy == core.StrategyRolling {
-		r.MaxSurge, r.MaxUnavailable = normalBound(r.MaxSurge, defaultSurge), normalBound(r.MaxUnavailable, "0")
+		surge, unavailable := defaultBounds(s)
+		r.MaxSurge, r.MaxUnavailable = normalBound(r.MaxSurge, surge), normalBound(r.MaxUnavailable, unavailable)
 	}
 	if r.Strategy == core.StrategyCanary && len(r.Canary) == 0 {
 		r.Canary = defaultCanary()

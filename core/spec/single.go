@@ -13,23 +13,61 @@ import (
 // instance.
 const singleHealthyFor = 20 * time.Millisecond
 
-// instances reads whether the service must run once.
+// instances reads whether the service must run once, or once on each node.
 func (s *serviceDecoder) instances() {
 	v, rng, ok := s.value("instances", cty.String)
 	if !ok {
 		return
 	}
-	s.spec.Single = v.AsString() == core.InstancesSingle
-	if !s.spec.Single {
+
+	switch v.AsString() {
+	case core.InstancesSingle:
+		s.spec.Single = true
+	case core.InstancesEveryNode:
+		s.spec.EveryNode = true
+		if s.given("count") {
+			s.addError(onEveryNode, "The number of nodes is the count of this service. Remove count.", s.place("count"))
+		}
+	default:
 		s.addError("Unknown value",
-			fmt.Sprintf("The only value of instances is %q, for a service that must run once; not %q. For a number "+
+			fmt.Sprintf("The values of instances are %q, for a service that must run once, and %q; not %q. For a number "+
 				"of instances, write count = 3.",
-				core.InstancesSingle, v.AsString()), rng)
+				core.InstancesSingle, core.InstancesEveryNode, v.AsString()), rng)
 	}
 }
 
-// single rejects settings that a service that must run once cannot have.
+const onEveryNode = "Runs on every node"
+
+// everyNode rejects settings that a service with one instance on each node cannot have.
+func (s *serviceChecker) everyNode(d *core.Declared) {
+	if d.Scale != nil {
+		s.fault(onEveryNode, "The number of nodes is the count of this service. Remove the scale block.", "scale")
+	}
+	if d.Spec.Single && exclusiveVolume(&d.Spec) == "" {
+		s.fault(onEveryNode, "A service cannot also run once.", "instances")
+	}
+	for i := range d.Spec.Volumes {
+		if v := &d.Spec.Volumes[i]; v.StaysOnNode() {
+			s.fault(onEveryNode, fmt.Sprintf("Volume %q would be on one node only. For a directory that each node has, "+
+				"set source, and shared or read_only.", v.Name), "volume", v.Name)
+		}
+	}
+
+	const why = "On each node, the old instance ends before the new one starts, so "
+	switch r := &d.Spec.Rollout; {
+	case r.Strategy != core.StrategyRolling:
+		s.fault(onEveryNode, why+`the strategy must be "rolling", which is the default.`, "rollout", "strategy")
+	case !r.MaxSurge.None():
+		s.fault(onEveryNode, why+"max_surge must be 0. max_unavailable sets the speed.", "rollout", "max_surge")
+	}
+}
+
+// single rejects settings that a service that must run once, or once on each node, cannot have.
 func (s *serviceChecker) single(d *core.Declared) {
+	if d.Spec.EveryNode {
+		s.everyNode(d)
+		return
+	}
 	if !d.Spec.Single {
 		return
 	}

@@ -27,6 +27,7 @@ type Request struct {
 	Resources core.Resources // of one instance
 	Driver    string
 	Target    string // a target's name; empty: any target of the driver
+	Node      string // empty: any node
 
 	// After are instances that end before these start, so their resources are free.
 	After []string
@@ -151,9 +152,9 @@ func (l *Ledger) groups(req *Request, targets []Target) map[groupKey]*int {
 	return groups
 }
 
-// isFor reports whether the request is for the driver and name of a target.
+// isFor reports whether the request is for the driver, name and node of a target.
 func (r *Request) isFor(t *Target) bool {
-	return t.Driver == r.Driver && (r.Target == "" || r.Target == t.Name)
+	return t.Driver == r.Driver && cmp.Or(r.Target, t.Name) == t.Name && cmp.Or(r.Node, t.Node) == t.Node
 }
 
 func pickBest(candidates []*candidate, need core.Resources) *candidate {

@@ -42,6 +42,7 @@ type Create struct {
 	Waits    bool     // they are only prepared, and start later
 	After    []string // instances that end before these start; the resources of those are free for these
 	Avoid    []string // nodes that get them only if no other has room
+	Node     string   // the only node that may get them; empty: any
 }
 
 // Empty reports whether there is nothing to write.

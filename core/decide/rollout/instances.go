@@ -60,6 +60,10 @@ func (p *planner) reconcileInstances(roles map[int]role) {
 	}
 	r := p.currentRollout()
 	if r != nil && r.Current().Replace {
+		if revision, _ := p.replacingRevision(r); p.v.spec(revision).EveryNode {
+			p.rollNodes(r, roles)
+			return
+		}
 		p.limitCreation(r)
 		if r.Phase < core.RolloutSwitching {
 			p.createFirstBatch(r, roles)
@@ -124,6 +128,11 @@ func (p *planner) noRoleReason(revision int) string {
 // Instances that fail their checks, or whose nodes are down, count as missing. They still stay until a replacement
 // serves, and are used again if they recover before. Instances on unreachable nodes count as present.
 func (p *planner) scale(revision, count int) {
+	if p.v.spec(revision).EveryNode {
+		p.scaleNodes(revision, count)
+		return
+	}
+
 	g := p.group(revision)
 	if late := g.of(classLate); len(late) > 0 {
 		p.drain(late, "not healthy in time")
@@ -194,13 +203,18 @@ func (p *planner) createMissing(revision, count, expected int) {
 		return
 	}
 	if n := min(count-expected, count+p.replacementSurge(revision, count)-p.countPresent(revision, count)); n > 0 {
-		c := Create{Revision: revision, Count: n}
-		for _, i := range p.blockers(revision) {
-			c.After = append(c.After, p.v.Instances[i].ID)
-		}
-		c.Waits = len(c.After) > 0 || p.isPreparing(revision) || p.v.Data.Busy != "" && p.v.spec(revision).Single
-		p.out.Create = append(p.out.Create, p.avoidFailedNodes(c)...)
+		p.out.Create = append(p.out.Create, p.avoidFailedNodes(p.newCreate(revision, n))...)
 	}
+}
+
+// newCreate asks for instances, which wait for those that must end first.
+func (p *planner) newCreate(revision, count int) Create {
+	c := Create{Revision: revision, Count: count}
+	for _, i := range p.blockers(revision) {
+		c.After = append(c.After, p.v.Instances[i].ID)
+	}
+	c.Waits = len(c.After) > 0 || p.isPreparing(revision) || p.v.Data.Busy != "" && p.v.spec(revision).Single
+	return c
 }
 
 // chooseSurplus picks the n instances of a revision that it needs least: those that wait, those on unreachable nodes,

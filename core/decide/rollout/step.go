@@ -13,6 +13,7 @@ import (
 // runStep executes the current step of the rollout, and reports whether the rollout has entered another phase. Each
 // phase has a function, which reports the same.
 func (p *planner) runStep() (entered bool) {
+	p.countNodes() // the previous step may have returned to another revision
 	r := p.currentRollout()
 	if r == nil || p.service.Deleting {
 		return false

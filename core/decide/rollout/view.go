@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/place"
 )
 
 // View is the planner's input: the objects of one service in one snapshot of the store.
@@ -18,6 +19,7 @@ type View struct {
 	Instances []Instance         // sorted by id
 	Routes    []Route            // sorted by name
 	Targets   []Target           // the traffic targets of all nodes
+	Computes  []place.Target     // the compute targets of all nodes
 	Checks    []core.Check       // results of the smoke checks of Rollout
 	Verdict   *core.Verdict      // of the analysis of Rollout; nil: none yet
 	Nodes     map[string]Node    // by name; a node that is missing here is ready

@@ -89,7 +89,7 @@ func (w *world) view() rollout.View {
 	v := rollout.View{
 		Seq: w.seq, Service: *w.service, Specs: w.specs, Nodes: maps.Clone(w.nodes), OthersStarting: w.others,
 		Verdict: w.verdict,
-		Link:    w.link, Awaits: w.awaits,
+		Link:    w.link, Awaits: w.awaits, Computes: w.computes(),
 	}
 	for _, t := range w.targets {
 		if t.Healthy && !w.reachable(&t) {
@@ -189,7 +189,7 @@ func (w *world) write(d rollout.Decision, most int) {
 	}
 	for _, c := range d.Create {
 		for range min(most, c.Count) {
-			w.create(c.Revision, c.Waits)
+			w.create(c.Revision, c.Waits, c.Node)
 		}
 	}
 	if d.RemoveService {
@@ -198,10 +198,10 @@ func (w *world) write(d rollout.Decision, most int) {
 }
 
 // create creates an instance on a node that is ready and not drained, if there is one.
-func (w *world) create(revision int, waits bool) {
+func (w *world) create(revision int, waits bool, only string) {
 	var nodes []string
 	for _, node := range w.hosts {
-		if w.nodes[node] == (rollout.Node{}) {
+		if w.nodes[node] == (rollout.Node{}) && (only == "" || only == node) {
 			nodes = append(nodes, node)
 		}
 	}

@@ -28,7 +28,7 @@ func requestAnywhere(service string, revision, count int, spec *core.Spec) place
 // RequestFor returns the request for the instances that the planner asks for.
 func RequestFor(r state.Reader, service string, c rollout.Create, spec *core.Spec) place.Request {
 	req := Request(r, service, c.Revision, c.Count, spec)
-	req.After, req.Avoid = c.After, c.Avoid
+	req.After, req.Avoid, req.Node = c.After, c.Avoid, c.Node
 	return req
 }
 

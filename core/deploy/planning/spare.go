@@ -46,6 +46,9 @@ func Pinned(r state.Reader, node string) map[string]string {
 			continue
 		}
 		revision, _ := state.Revisions.Get(r, core.RevisionID(inst.Service, inst.Revision))
+		if revision.Spec.EveryNode {
+			continue // it ends with its node
+		}
 		svc, _ := state.Services.Get(r, inst.Service)
 		if inst.Revision == svc.Active && !shared[rollout.Compute{Driver: inst.Driver, Target: inst.Target}] &&
 			!fitsElsewhere(&revision.Spec, targets, node) {
@@ -141,6 +144,9 @@ func Unplaced(r state.Reader, node string) map[string]string {
 	for _, id := range slices.Sorted(maps.Keys(lost)) {
 		inst := lost[id]
 		revision, _ := state.Revisions.Get(r, core.RevisionID(inst.Service, inst.Revision))
+		if revision.Spec.EveryNode {
+			continue
+		}
 		places, why := ledger.Place(requestAnywhere(inst.Service, inst.Revision, 1, &revision.Spec), others)
 		if len(places) == 0 {
 			out[inst.Service] = why

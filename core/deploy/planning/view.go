@@ -19,7 +19,7 @@ func View(r state.Reader, name string, seq uint64) (rollout.View, bool) {
 func ViewWith(
 	r state.Reader, name string, seq uint64, instances func(expected int) []rollout.Instance,
 ) (rollout.View, bool) {
-	v := rollout.View{Seq: seq, Specs: map[int]*core.Spec{}}
+	v := rollout.View{Seq: seq, Specs: map[int]*core.Spec{}, Computes: ComputeTargets(r)}
 	var ok bool
 	v.Service, ok = state.Services.Get(r, name)
 	if !ok {

@@ -59,6 +59,9 @@ func (t *turn) decide(ctx context.Context, s *service) (core.ScaleDecision, uint
 	if !declared || !exists || svc.Deleting || scaling.Since != s.since {
 		return core.ScaleDecision{}, 0, false
 	}
+	if desired, _ := state.Revisions.Get(t.view, core.RevisionID(s.name, svc.Revision)); desired.Spec.EveryNode {
+		return core.ScaleDecision{}, 0, false // a rollback has kept the scaling of a later declaration
+	}
 	in, start := input(t.view, &scaling, &svc, t.at)
 	in.Samples = t.sample(ctx, s, &scaling, svc.Count)
 	d := scale.Decide(in)

@@ -381,3 +381,8 @@ service "worker" {
     }
   }
 }
+
+service "watch" {
+  instances = "every_node"
+  compute "process" { command = ["/bin/true"] }
+}

@@ -1,0 +1,5 @@
+service "counted" {
+  instances = "every_node"
+  count     = 3
+  compute "process" { command = ["x"] }
+}
