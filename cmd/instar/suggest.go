@@ -13,7 +13,7 @@ import (
 
 // otherWords has the commands for words of other tools.
 var otherWords = map[string]string{
-	"deploy": "apply", "up": "apply", "ps": "instance list", "exec": "run", "undo": "rollback", "format": "fmt",
+	"deploy": "apply", "up": "apply", "ps": "instance list", "undo": "rollback", "format": "fmt",
 	"down": "service delete", "destroy": "service delete", "stop": "service scale SERVICE 0", "logout": "context remove",
 }
 

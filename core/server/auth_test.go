@@ -86,6 +86,10 @@ var grants = []struct {
 		"commands in fresh instances (`instar run`), with a token that has the permission `sessions`; a deployer's: " +
 			"in those of its services", route.Everyone,
 	},
+	{
+		"commands in serving containers (`instar exec`), with a token that has the permission `exec`; a deployer's: " +
+			"in those of its services", route.Everyone,
+	},
 	{"certificate files in a route that no revision of the service has used before", route.Operators},
 	{"files of a node that not every user there can read, as artifacts, without artifact_sources", route.Roles{}},
 }

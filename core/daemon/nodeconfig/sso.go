@@ -62,7 +62,9 @@ func checkGrant(g sso.Grant) error {
 	if !slices.Contains(roles, g.Role) {
 		return fmt.Errorf("%q is not one of the roles %q", g.Role, roles)
 	}
-	permissions := []core.Permission{core.PermissionExceptions, core.PermissionTriage, core.PermissionSessions}
+	permissions := []core.Permission{
+		core.PermissionExceptions, core.PermissionTriage, core.PermissionSessions, core.PermissionExec,
+	}
 	for _, p := range g.Permissions {
 		if !slices.Contains(permissions, p) {
 			return fmt.Errorf("%q is not one of the permissions %q", p, permissions)

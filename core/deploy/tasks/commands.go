@@ -22,14 +22,19 @@ type Commands struct {
 	Now    func() time.Time
 }
 
+// runName returns the name of a new run. The same request names the same run.
+func runName(meta core.Meta) string {
+	if meta.RequestID == "" {
+		return planning.RandomText()
+	}
+	sum := sha256.Sum256([]byte(meta.RequestID))
+	return hex.EncodeToString(sum[:5])
+}
+
 // RunTask runs a task of the active revision now, and returns the run.
 func (c *Commands) RunTask(ctx context.Context, meta core.Meta, service, task string) (core.TaskRun, error) {
 	var run core.TaskRun
-	name := planning.RandomText()
-	if meta.RequestID != "" { // the same request names the same run
-		sum := sha256.Sum256([]byte(meta.RequestID))
-		name = hex.EncodeToString(sum[:5])
-	}
+	name := runName(meta)
 	_, err := c.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		svc, ok := state.Services.Get(tx, service)
 		if !ok {

@@ -25,7 +25,7 @@ func Loop() loop.Loop {
 		Name: "tasks",
 		Watches: []core.Kind{
 			core.KindService, core.KindTask, core.KindTaskRun, core.KindInstance, core.KindInstanceStatus,
-			core.KindNodeStatus, core.KindMember, core.KindCluster,
+			core.KindNode, core.KindNodeStatus, core.KindMember, core.KindCluster,
 		},
 		Writes: []core.Kind{
 			core.KindTask, core.KindTaskRun, core.KindInstance, core.KindInstanceStatus, core.KindVolume,
@@ -73,7 +73,7 @@ func dueServices(view *state.View, due loop.Due) map[string]bool {
 	names := map[string]bool{}
 	for _, change := range due.Changes {
 		switch change.Kind {
-		case core.KindNodeStatus, core.KindMember, core.KindCluster:
+		case core.KindNode, core.KindNodeStatus, core.KindMember, core.KindCluster:
 			return allServices(view)
 		case core.KindInstance, core.KindInstanceStatus:
 			inst, _ := state.Instances.Get(view, change.ID)
@@ -185,7 +185,11 @@ func (s *step) update() {
 		if !alive && !run.State.Over() && run.Cancel == "" {
 			run.Cancel = "the service is deleted"
 		}
-		s.advance(run, blockingRun(runs[:i], run))
+		if run.Exec != nil {
+			s.followExec(run)
+		} else {
+			s.advance(run, blockingRun(runs[:i], run))
+		}
 		if !equal(&before, run) {
 			state.TaskRuns.Put(s.tx, run.ID(), *run)
 			s.describe(&before, run)

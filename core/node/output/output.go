@@ -68,6 +68,7 @@ type end struct {
 func (s *Source) Serve() {
 	own := &Source{Node: s.Node, State: s.State, Host: s.Host}
 	s.Mesh.HandleFunc("POST "+terminalPath, func(w http.ResponseWriter, r *http.Request) { speak(w, r, own) })
+	s.Mesh.HandleFunc("POST "+execPath, func(w http.ResponseWriter, r *http.Request) { serveExec(w, r, own) })
 	s.Mesh.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) { send(w, r, own) })
 	s.Mesh.HandleFunc("GET "+endedPath, s.sendEnded)
 	s.Mesh.HandleFunc("POST "+searchPath, s.sendSearch)

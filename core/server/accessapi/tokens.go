@@ -89,7 +89,7 @@ type createTokenInput struct {
 		Role     core.AccessRole   `json:"role" enum:"admin,operator,deployer,auditor,viewer"`
 		Services []string          `json:"services,omitempty" doc:"For a deployer, or with limit_reads: names of services, or prefixes that end with *"`
 		Expires  core.Duration     `json:"expires,omitempty" doc:"From now; empty: never, or 720h for a certificate"`
-		Allow    []core.Permission `json:"permissions,omitempty" enum:"policy-exceptions,vulnerability-triage,sessions" maxItems:"10" doc:"Permissions besides the role"`
+		Allow    []core.Permission `json:"permissions,omitempty" enum:"policy-exceptions,vulnerability-triage,sessions,exec" maxItems:"10" doc:"Permissions besides the role"`
 		CSR      string            `json:"csr,omitempty" maxLength:"16384" doc:"A certificate request, PEM: create a client certificate instead of a token"`
 
 		LimitReads bool `json:"limit_reads,omitempty" doc:"For a deployer or a viewer: read only what belongs to its services"`

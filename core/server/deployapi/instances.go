@@ -31,6 +31,9 @@ type Output interface {
 	// Attach connects the program with in and out until it ends; then it returns nil. If ctx ends before, it ends the
 	// program.
 	Attach(ctx context.Context, instance string, in <-chan core.TerminalInput, out func([]byte) error) error
+	// Exec runs the command of a run in its serving instance. Without an error, the last output has the exit status. If
+	// ctx ends before, it ends the command.
+	Exec(ctx context.Context, run *core.TaskRun, in <-chan core.ExecInput, out func(core.ExecOutput) error) error
 }
 
 // Instances has the operations on instances and their output.

@@ -15,14 +15,15 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// Sessions has the operations on interactive sessions in new instances.
+// Sessions has the operations on interactive sessions in new instances, and on commands in serving ones.
 type Sessions struct {
 	Node     string
 	State    *state.State
 	Commands TaskCommands
 	Output   Output
 
-	open sync.Map // the sessions whose output this node streams: chan core.TerminalInput, by TaskRunID
+	open  sync.Map // the sessions whose output this node streams: chan core.TerminalInput, by TaskRunID
+	execs sync.Map // the same for commands in serving instances: *openExec
 }
 
 type openSessionInput struct {
@@ -54,7 +55,7 @@ type terminalInput struct {
 // Routes returns the operations.
 func (h *Sessions) Routes() []route.Route {
 	users := route.Admins.Or(core.PermissionSessions)
-	return []route.Route{
+	return append(h.execRoutes(),
 		route.Write(route.Operation{
 			ID: "open-session", Path: "POST /v1/services/{service}/sessions",
 			Summary: "Create an instance for an interactive session with a command",
@@ -73,13 +74,13 @@ func (h *Sessions) Routes() []route.Route {
 			Roles:   users, Scope: route.PathService,
 			Verb: route.NoRecord, Runs: route.OnReceiver,
 		}, h.sessionInput),
-	}
+	)
 }
 
 // session returns a session of the caller. If another node leads, it has stored a local user of this node as
 // local:USER@NODE.
-func (h *Sessions) session(ctx context.Context, in *SessionInput) (core.TaskRun, error) {
-	id, who := core.TaskRunID(in.Service, core.SessionTask, in.Run), identity.Principal(ctx)
+func (h *Sessions) session(ctx context.Context, task string, in *SessionInput) (core.TaskRun, error) {
+	id, who := core.TaskRunID(in.Service, task, in.Run), identity.Principal(ctx)
 	run, ok := state.TaskRuns.Get(h.State.View(), id)
 	if ok && (run.By == who || strings.HasPrefix(who, "local:") && run.By == who+"@"+h.Node) {
 		return run, nil
@@ -89,7 +90,7 @@ func (h *Sessions) session(ctx context.Context, in *SessionInput) (core.TaskRun,
 }
 
 func (h *Sessions) sessionOutput(ctx context.Context, in *sessionOutputInput) (*huma.StreamResponse, error) {
-	run, err := h.session(ctx, &in.SessionInput)
+	run, err := h.session(ctx, core.SessionTask, &in.SessionInput)
 	if err != nil {
 		return nil, err
 	}
@@ -157,7 +158,7 @@ func (h *Sessions) awaitCommand(ctx context.Context, id string) (string, error) 
 }
 
 func (h *Sessions) sessionInput(ctx context.Context, in *terminalInput) (*struct{}, error) {
-	run, err := h.session(ctx, &in.SessionInput)
+	run, err := h.session(ctx, core.SessionTask, &in.SessionInput)
 	if err != nil {
 		return nil, err
 	}

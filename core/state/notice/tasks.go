@@ -19,7 +19,7 @@ func (w *writer) describeTaskRun() {
 		about.Node = a.Node
 	}
 	before := oldObject[core.TaskRun](w)
-	if now.Terminal {
+	if now.Terminal || now.Exec != nil {
 		w.describeSession(&now, before, about)
 		return
 	}
@@ -39,9 +39,12 @@ func (w *writer) describeTaskRun() {
 	}
 }
 
-// describeSession describes who has opened a terminal in a new instance, and with which command.
+// describeSession describes who has opened a session, and with which command.
 func (w *writer) describeSession(now, before *core.TaskRun, about core.Notice) {
 	switch {
+	case before == nil && now.Exec != nil:
+		w.add(core.TopicTask, notable, about, "%s runs a command in instance %s: %s",
+			now.By, now.Exec.Instance, strings.Join(now.Exec.Command, " "))
 	case before == nil:
 		w.add(core.TopicTask, notable, about, "%s has opened a session in a new instance of %s: %s",
 			now.By, now.Service, strings.Join(now.Command, " "))

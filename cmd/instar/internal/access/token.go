@@ -41,7 +41,7 @@ func (u commands) tokenCommand() *cli.Command {
 						Name: "limit-reads", Usage: "read only the output, revisions, events and measurements of the token's services",
 					},
 					&cli.StringSliceFlag{
-						Name: "allow", Usage: "an additional `PERMISSION`: policy-exceptions, vulnerability-triage, sessions",
+						Name: "allow", Usage: "an additional `PERMISSION`: policy-exceptions, vulnerability-triage, sessions, exec",
 					},
 					&cli.DurationFlag{
 						Name: "expires", Usage: "how long it is valid (default: a token without limit, a certificate 720h)",

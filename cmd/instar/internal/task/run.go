@@ -35,16 +35,25 @@ func (u commands) runCommand() *cli.Command {
 	}
 }
 
-func (u commands) session(c *cli.Context, api *client.Client) error {
+// serviceAndCommand returns the arguments SERVICE -- COMMAND… without the dashes.
+func serviceAndCommand(c *cli.Context) ([]string, error) {
 	args := c.Args().Slice()
 	if len(args) > 1 && args[1] == "--" {
 		args = append(args[:1:1], args[2:]...)
 	} else if c.IsSet("yes") { // it may be meant for the command
-		return ui.Usage("with -yes or -y, the command must follow --").
-			WithHint("instar run SERVICE -- apt-get install -y curl")
+		return nil, ui.Usage("with -yes or -y, the command must follow --").
+			WithHint("instar %s SERVICE -- apt-get install -y curl", c.Command.Name)
 	}
 	if len(args) < 2 {
-		return ui.Usage("expected a service and a command").WithHint("instar run SERVICE -- sh")
+		return nil, ui.Usage("expected a service and a command").WithHint("instar %s SERVICE -- sh", c.Command.Name)
+	}
+	return args, nil
+}
+
+func (u commands) session(c *cli.Context, api *client.Client) error {
+	args, err := serviceAndCommand(c)
+	if err != nil {
+		return err
 	}
 
 	open := api.OpenSession

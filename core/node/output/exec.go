@@ -1,0 +1,194 @@
+package output
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/driverhost"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/retry"
+)
+
+// recordPatience is how long a node tries to read or write the run of a command.
+const recordPatience = 20 * time.Second
+
+// Exec implements deployapi.Output.
+func (s *Source) Exec(
+	ctx context.Context, run *core.TaskRun, in <-chan core.ExecInput, out func(core.ExecOutput) error,
+) error {
+	inst, err := state.Instances.Find(s.State.View(), run.Exec.Instance)
+	if err != nil {
+		return err
+	}
+
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() {
+		ended, err := s.awaitRun(ctx, run.ID(), func(r *core.TaskRun) bool { return r.State.Over() })
+		if err == nil && ended.Result().Code == nil { // with a status, the last output may still be on its way
+			cancel(errors.New(ended.Result().Message))
+		}
+	}()
+
+	if inst.Node != s.Node && s.Mesh != nil {
+		err = s.execRemote(ctx, inst.Node, run, in, out)
+	} else {
+		err = s.execHere(ctx, &inst, run, in, out)
+	}
+	if err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+// awaitRun waits until this node has a run in some state.
+func (s *Source) awaitRun(ctx context.Context, id string, is func(*core.TaskRun) bool) (core.TaskRun, error) {
+	watch := s.State.Watch()
+	defer watch.Stop()
+	for {
+		if run, ok := state.TaskRuns.Get(s.State.View(), id); ok && is(&run) {
+			return run, nil
+		}
+		select {
+		case <-watch.Changed():
+			watch.Take()
+		case <-ctx.Done():
+			return core.TaskRun{}, ctx.Err()
+		}
+	}
+}
+
+// execHere runs the command in an instance of this node, between the records of its start and its result.
+func (s *Source) execHere(
+	ctx context.Context, inst *core.Instance, run *core.TaskRun, in <-chan core.ExecInput, out func(core.ExecOutput) error,
+) error {
+	driver, err := s.Host.Compute(inst.Driver, inst.Target)
+	if err != nil {
+		return err
+	}
+	executor, ok := driver.(sdk.Executor)
+	if !ok {
+		return core.Errorf(core.CodeUnsupported, "the driver %s runs no commands in instances", inst.Driver)
+	}
+	if err := s.recordStart(ctx, run.ID()); err != nil {
+		return err
+	}
+
+	req := sdk.ExecRequest{ID: inst.ID, Command: run.Exec.Command, User: run.Exec.User, Terminal: run.Exec.Terminal}
+	code, err := executor.Exec(ctx, req, inputForDriver(ctx, in),
+		execWriter(func(data []byte) error { return out(core.ExecOutput{Stdout: data}) }),
+		execWriter(func(data []byte) error { return out(core.ExecOutput{Stderr: data}) }))
+	if err != nil && ctx.Err() != nil {
+		err = errors.New("the client has disconnected")
+	}
+
+	// The check and the record do not depend on the client.
+	ctx = context.WithoutCancel(ctx)
+	warnings := checkDrift(ctx, driver, inst.ID)
+	if err := s.recordResult(ctx, run.ID(), resultOf(code, err, warnings)); err != nil {
+		warnings = append(warnings, fmt.Sprintf("the audit log has the command, but not its result: %v", err))
+	}
+	if err != nil {
+		return driverhost.Error(err)
+	}
+	return out(core.ExecOutput{Exit: &core.Exit{Code: code}, Warnings: warnings})
+}
+
+// inputForDriver converts the input. Only its declared end closes the result, never a lost connection.
+func inputForDriver(ctx context.Context, in <-chan core.ExecInput) <-chan sdk.TerminalInput {
+	converted := make(chan sdk.TerminalInput)
+	go func() {
+		for next := (core.ExecInput{}); !next.End; {
+			select {
+			case next = <-in:
+			case <-ctx.Done():
+				return
+			}
+			select {
+			case converted <- sdk.TerminalInput{Data: next.Data, Rows: next.Rows, Columns: next.Columns}:
+			case <-ctx.Done():
+				return
+			}
+		}
+		close(converted)
+	}()
+	return converted
+}
+
+type execWriter func([]byte) error
+
+// Write implements io.Writer.
+func (w execWriter) Write(data []byte) (int, error) { return len(data), w(data) }
+
+// checkDrift returns a warning if an instance has drifted. The agent learns that from the driver.
+func checkDrift(ctx context.Context, driver sdk.Compute, id string) []string {
+	switch seen, err := driver.Inspect(ctx, id); {
+	case err != nil:
+		return []string{fmt.Sprintf("instance %s could not be checked for drift: %v", id, err)}
+	case seen.Drift != nil && len(seen.Drift.Changes) > 0:
+		return []string{fmt.Sprintf("instance %s has drifted, and will be replaced: %s", id, seen.Drift.Changes[0])}
+	}
+	return nil
+}
+
+func resultOf(code int, failure error, warnings []string) core.TaskResult {
+	result := core.TaskResult{State: core.TaskSucceeded, Code: &code, Message: fmt.Sprintf("exited with status %d", code)}
+	switch {
+	case failure != nil:
+		result = core.TaskResult{State: core.TaskInterrupted, Message: fmt.Sprintf("interrupted: %v", failure)}
+	case code != 0:
+		result.State = core.TaskFailed
+	}
+	result.Message = strings.Join(append([]string{result.Message}, warnings...), "; ")
+	return result
+}
+
+// recordStart succeeds once for each run, so no command starts twice or without a record.
+func (s *Source) recordStart(ctx context.Context, id string) error {
+	_, err := s.State.Update(ctx, core.VerbTaskBegin.By("agent:"+s.Node, id), func(tx *state.Tx) error {
+		run, _ := state.TaskRuns.Get(tx, id)
+		if run.State != core.TaskWaiting || run.Cancel != "" {
+			return core.Errorf(core.CodeInvalid, "%s has started or ended already", id)
+		}
+
+		attempt := *run.Attempt()
+		attempt.Running = time.Now().UTC().Round(0)
+		run.State, run.Attempts = core.TaskRunning, []core.TaskAttempt{attempt}
+		state.TaskRuns.Put(tx, id, run)
+		return nil
+	})
+	return err
+}
+
+var resultVerbs = map[core.TaskRunState]core.Verb{
+	core.TaskSucceeded:   core.VerbTaskSucceed,
+	core.TaskFailed:      core.VerbTaskFailed,
+	core.TaskInterrupted: core.VerbTaskInterrupted,
+}
+
+// recordResult ends a run, unless the leader has done that. It outlasts an election.
+func (s *Source) recordResult(ctx context.Context, id string, result core.TaskResult) error {
+	ctx, cancel := context.WithTimeout(ctx, recordPatience)
+	defer cancel()
+	meta := resultVerbs[result.State].By("agent:"+s.Node, id+": "+result.Message)
+
+	for {
+		_, err := s.State.Update(ctx, meta, func(tx *state.Tx) error {
+			if run, _ := state.TaskRuns.Get(tx, id); run.State == core.TaskRunning {
+				attempt := *run.Attempt()
+				attempt.Ended, attempt.Result = time.Now().UTC().Round(0), &result
+				run.State, run.Ended, run.Attempts = result.State, attempt.Ended, []core.TaskAttempt{attempt}
+				state.TaskRuns.Put(tx, id, run)
+			}
+			return nil
+		})
+		if !core.Retryable(err) || retry.Pause(ctx, time.Second) != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,107 @@
+package deployapi
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/identity"
+	"github.com/instarhq/instar/core/server/route"
+)
+
+type openExecInput struct {
+	route.WriteInput
+	route.ServiceInput
+	Body core.Exec
+}
+
+type feedExecInput struct {
+	SessionInput
+	Body core.ExecInput
+}
+
+// openExec is a command whose output this node streams.
+type openExec struct {
+	input chan core.ExecInput
+	ended chan struct{}
+}
+
+func (h *Sessions) execRoutes() []route.Route {
+	const maxCommand, maxInput = 128 << 10, 2 << 20
+	users := route.Admins.Or(core.PermissionExec)
+	return []route.Route{
+		route.Write(route.Operation{
+			ID: "open-exec", Path: "POST /v1/services/{service}/execs",
+			Summary: "Record a command for a serving instance; exec-output at the same node starts it",
+			Roles:   users, Scope: route.PathService, Verb: core.VerbSessionExec, MaxBody: maxCommand,
+		}, func(ctx context.Context, meta core.Meta, in *openExecInput) (core.TaskRun, error) {
+			return h.Commands.OpenExec(ctx, meta, in.Service, cmp.Or(identity.CallerOf(ctx).Via, h.Node), in.Body)
+		}),
+		route.Stream(route.Operation{
+			ID: "exec-output", Path: "GET /v1/execs/{service}/{run}/output",
+			Summary: "Start a recorded command, and stream lines of JSON with stdout and stderr in base64, then exit or " +
+				"error; ending the request ends the command",
+			Roles: users, Scope: route.PathService,
+		}, h.execOutput),
+		route.Raw(route.Operation{
+			ID: "exec-input", Path: "POST /v1/execs/{service}/{run}/input",
+			Summary: "Send input to a command, at the node that streams its output",
+			Roles:   users, Scope: route.PathService, Verb: route.NoRecord, Runs: route.OnReceiver, MaxBody: maxInput,
+		}, h.execInput),
+	}
+}
+
+// exec returns a command that the caller has opened at this node.
+func (h *Sessions) exec(ctx context.Context, in *SessionInput) (core.TaskRun, error) {
+	run, err := h.session(ctx, core.ExecTask, in)
+	if err == nil && run.Attempt().Node != h.Node {
+		return run, core.Errorf(core.CodeInvalid, "the command was opened at node %s, and this is %s",
+			run.Attempt().Node, h.Node).WithHint("use the address of one node")
+	}
+	return run, err
+}
+
+func (h *Sessions) execOutput(ctx context.Context, in *SessionInput) (*huma.StreamResponse, error) {
+	run, err := h.exec(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+
+	return route.Lines(func(ctx context.Context, line func(core.ExecOutput) error) error {
+		open := &openExec{input: make(chan core.ExecInput, 1), ended: make(chan struct{})}
+		if _, taken := h.execs.LoadOrStore(run.ID(), open); taken {
+			return core.Errorf(core.CodeConflict, "%s has started already", run.ID())
+		}
+		defer h.execs.Delete(run.ID())
+		defer close(open.ended)
+
+		if err := line(core.ExecOutput{}); err != nil { // the client may send input now
+			return err
+		}
+		if err := h.Output.Exec(ctx, &run, open.input, line); err != nil {
+			return line(core.ExecOutput{Error: err.Error()})
+		}
+		return nil
+	}), nil
+}
+
+func (h *Sessions) execInput(ctx context.Context, in *feedExecInput) (*struct{}, error) {
+	run, err := h.exec(ctx, &in.SessionInput)
+	if err != nil {
+		return nil, err
+	}
+
+	if found, ok := h.execs.Load(run.ID()); ok {
+		open := found.(*openExec)
+		select {
+		case open.input <- in.Body:
+			return nil, nil
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-open.ended:
+		}
+	}
+	return nil, core.Errorf(core.CodeConflict, "the command does not run").WithObject(core.KindTaskRun, run.ID())
+}
