@@ -129,6 +129,7 @@ func newerAttributes(s *proposed) []attribute {
 		{core.LevelKeeping, "early in a port", isNew && slices.ContainsFunc(rev.Ports, isEarly)},
 		{core.LevelKeeping, "a task for drills", isNew && len(rev.DrillTasks()) > 0},
 		{core.LevelKeeping, "allow_loopback", isNew && slices.ContainsFunc(rev.Health, allowsLoopback)},
+		{core.LevelKeeping, "derive in a patch block", s.patch != nil && s.patch.Derive},
 		{core.LevelKeeping, "start_deadline", isNew && rollout.StartDeadline != 0},
 	}
 }

@@ -140,6 +140,7 @@ func (e *Engine) isServing(r state.Reader, d *core.Declared) bool {
 	}
 	stored := spec.Complete(&active.Spec, e.schemas)
 	stored.Secrets = d.Spec.Secrets // they are pinned later
+	stored.Artifact = stored.Artifact.Origin()
 	before, errBefore := core.DigestJSON(stored.WithoutPins())
 	after, errAfter := core.DigestJSON(d.Spec.WithoutPins())
 	return errBefore == nil && errAfter == nil && before == after

@@ -138,6 +138,7 @@ func (e *Engine) planService(r state.Reader, declared *core.Declared) (core.Serv
 	if p, kept := PatchedVersion(r, d.Name); kept && p.Source == d.Spec.Artifact.Source {
 		sp.Warnings = append(sp.Warnings, fmt.Sprintf("it was patched and keeps %s instead of %s", p.Source, p.Declared))
 	}
+	sp.Warnings = append(sp.Warnings, warnOfDerived(r, &d)...)
 	if diff := slices.Concat(spec.DiffScale(was, d.Scale), spec.DiffPatch(patchSpec(r, d.Name), d.Patch)); len(diff) > 0 {
 		sp.Diff = append(sp.Diff, diff...)
 		if sp.Action == core.ActionNone {

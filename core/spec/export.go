@@ -286,12 +286,13 @@ func (x *exporter) tasks() {
 }
 
 func (x *exporter) patch(p *core.PatchSpec) {
-	if p == nil || p.MaxAge != 0 && p.Follow == "" && p.Auto == "" && len(p.Windows) == 0 {
+	if p == nil || p.MaxAge != 0 && p.Follow == "" && p.Auto == "" && !p.Derive && len(p.Windows) == 0 {
 		return
 	}
 	x.block("patch", "", func() {
 		x.text("follow", p.Follow, "")
 		x.text("auto", string(p.Auto), "")
+		x.flag("derive", p.Derive)
 		for _, w := range p.Windows {
 			x.block("window", w.Name, func() { x.period(w.From, w.To, w.Zone) })
 		}
