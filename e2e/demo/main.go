@@ -27,7 +27,7 @@ func main() {
 	if *patched {
 		scenes = patching
 	}
-	err := perform(ctx, *bin, scenes, func(s *stage) (err error) {
+	err := perform(ctx, *bin, targets, scenes, func(s *stage) (err error) {
 		if !*patched {
 			err = s.conclude(ctx, *out)
 		}
@@ -36,6 +36,9 @@ func main() {
 		}
 		return err
 	})
+	if err == nil && *patched && !*keep {
+		err = performDeriving(ctx, *bin)
+	}
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "demo:", err)
@@ -44,8 +47,10 @@ func main() {
 }
 
 // perform runs the scenes and then end, and always cleans up.
-func perform(ctx context.Context, bin string, scenes []scene, end func(*stage) error) (err error) {
-	s, err := open(ctx, bin)
+func perform(
+	ctx context.Context, bin string, config func(node int) string, scenes []scene, end func(*stage) error,
+) (err error) {
+	s, err := open(ctx, bin, config)
 	if err != nil {
 		return err
 	}

@@ -78,11 +78,15 @@ func welcomed(e load.Exchange) error {
 }
 
 func learn(ctx context.Context, s *stage) error {
-	if err := s.must(ctx, "advisories", "import", example+"/GHSA-ppp9-7jff-5vj2.json"); err != nil {
+	return s.learn(ctx, example+"/GHSA-ppp9-7jff-5vj2.json", oldPackage)
+}
+
+func (s *stage) learn(ctx context.Context, advisory, id string) error {
+	if err := s.must(ctx, "advisories", "import", advisory); err != nil {
 		return err
 	}
 	err := awaitWithin(ctx, scanned, "the shop is known to be vulnerable", func() (bool, error) {
-		found, err := s.node.API.Vulnerabilities(ctx, "shop", oldPackage)
+		found, err := s.node.API.Vulnerabilities(ctx, "shop", id)
 		return err == nil && len(found.Items) == 1 && found.Items[0].Instances > 0, err
 	})
 	if err != nil {
@@ -99,11 +103,15 @@ func rebuild(ctx context.Context, s *stage) error {
 }
 
 func patchShop(ctx context.Context, s *stage) error {
-	if err := s.must(ctx, "patch", "run", "-yes", oldPackage); err != nil {
+	return s.patch(ctx, oldPackage)
+}
+
+func (s *stage) patch(ctx context.Context, id string) error {
+	if err := s.must(ctx, "patch", "run", "-yes", id); err != nil {
 		return err
 	}
 	err := await(ctx, "no instance has the vulnerability", func() (bool, error) {
-		found, err := s.node.API.Vulnerabilities(ctx, "", oldPackage)
+		found, err := s.node.API.Vulnerabilities(ctx, "", id)
 		return err == nil && len(found.Items) == 0, err
 	})
 	if err != nil {
@@ -143,8 +151,12 @@ func judgePatch(ctx context.Context, s *stage) error {
 }
 
 func provePatch(ctx context.Context, s *stage) error {
+	return s.prove(ctx, oldPackage)
+}
+
+func (s *stage) prove(ctx context.Context, id string) error {
 	path := filepath.Join(s.dir, "patch.html")
-	if err := s.must(ctx, "patch", "report", oldPackage, "-out", path); err != nil {
+	if err := s.must(ctx, "patch", "report", id, "-out", path); err != nil {
 		return err
 	}
 	if err := s.must(ctx, "report", "verify", path); err != nil {
@@ -164,7 +176,7 @@ func provePatch(ctx context.Context, s *stage) error {
 	}
 	for i := range r.Topics {
 		if t := &r.Topics[i]; t.ID == "instances" {
-			s.say("%d instances had %s, %d are left", t.Count, oldPackage, t.Figures[0].Count)
+			s.say("%d instances had %s, %d are left", t.Count, id, t.Figures[0].Count)
 			if t.Count == 0 || t.Figures[0].Count != 0 {
 				return errors.New("the report does not prove that the vulnerability is gone")
 			}

@@ -3,6 +3,8 @@ package main
 import (
 	"testing"
 
+	"github.com/instarhq/instar/e2e/distro"
+	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/e2e/soak"
 )
@@ -21,7 +23,15 @@ func TestPatching(t *testing.T) {
 	if err := node.BuildScanner(t.Context(), repository, bin); err != nil {
 		t.Fatal(err)
 	}
-	if err := perform(t.Context(), bin, patching, func(*stage) error { return nil }); err != nil {
+	if err := perform(t.Context(), bin, targets, patching, func(*stage) error { return nil }); err != nil {
+		t.Fatal(err)
+	}
+
+	need.Root(t)
+	if missing := distro.Missing(); missing != "" {
+		t.Fatalf("the second chapter needs %s", missing)
+	}
+	if err := performDeriving(t.Context(), bin); err != nil {
 		t.Fatal(err)
 	}
 }

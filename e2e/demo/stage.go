@@ -28,7 +28,7 @@ type stage struct {
 	restarted int           // instances that stopped when the daemon restarted
 }
 
-func open(ctx context.Context, bin string) (*stage, error) {
+func open(ctx context.Context, bin string, config func(node int) string) (*stage, error) {
 	repository, err := node.Repository()
 	if err != nil {
 		return nil, err
@@ -44,7 +44,7 @@ func open(ctx context.Context, bin string) (*stage, error) {
 	s := &stage{repository: repository, dir: dir, began: time.Now(), processor: readProcessor()}
 	s.shop, err = node.FreeAddress()
 	if err == nil {
-		s.cluster, err = node.StartCluster(ctx, node.ClusterOptions{Bin: bin, Dir: dir, Voters: 3, NodeConfig: targets})
+		s.cluster, err = node.StartCluster(ctx, node.ClusterOptions{Bin: bin, Dir: dir, Voters: 3, NodeConfig: config})
 	}
 	if err != nil {
 		return nil, s.close(err)
