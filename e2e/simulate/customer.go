@@ -53,8 +53,15 @@ func (p *player) visit(ctx context.Context, service string, limit time.Duration)
 	if data != nil {
 		number = strconv.Itoa(p.visits)
 	}
+	p.judge.asked = time.Now()
 	a, unanswered := p.ask(ctx, p.sound(p.visits), service, number, limit)
 	p.answers[service] = unanswered == nil && a.Service == service
+	if service == db && p.answers[db] {
+		p.custody.writes = append(p.custody.writes, number)
+		if a.Instance != p.judge.services[db].last.Instance {
+			p.readFailovers(ctx, p.sound(p.visits))
+		}
+	}
 	if unanswered == nil {
 		return nil, p.judge.see(service, number, a)
 	}
@@ -80,6 +87,9 @@ func (p *player) visitAll(ctx context.Context, c *claim) error {
 		case isBinding && p.answers[service] && slices.Contains(c.silent, service):
 			return violated("exit", "%s still answers after exit code 0", service)
 		}
+	}
+	if err := p.judgeDisks(ctx); err != nil {
+		return err
 	}
 	return judgeNotes(p.read("notes/births"), p.read("notes/violations"))
 }

@@ -73,6 +73,13 @@ var edits = map[string]struct{ service, env, volume, route, rollout, beside stri
 	"copies":  {volume: "copies = 2\ncopy_every = \"1s\""},
 	"auto":    {volume: "copies = 2\ncopy_every = \"1s\"\nfailover = \"auto\""},
 
+	"manual":    {volume: "copies = 2\ncopy_every = \"3s\"\nmax_loss = \"15s\""},
+	"automatic": {volume: "copies = 2\ncopy_every = \"3s\"\nmax_loss = \"15s\"\nfailover = \"auto\""},
+	"heavy":     {env: fmt.Sprintf(`, BALLAST = "%d"`, ballast)},
+	"wider":     {}, // by a second volume
+	"narrow":    {service: `start_without = ["volume:shop-db/more"]`},
+	"patient":   {}, // with its rollout
+
 	"together":  {beside: `environment "shop" { services = ["shop-web", "shop-api"] }`},
 	"forbidden": {}, // by the policy
 
@@ -117,6 +124,9 @@ func (d declaration) text(isReleased bool) string {
 	if volumeOwner[d.service] != "" || d.has("their-volume") {
 		service += "\nvolume \"data\" {\npath = \"data\"" + volume + "\n}"
 	}
+	if d.has("wider") {
+		service += "\nvolume \"more\" {\npath = \"more\"" + volume + "\n}"
+	}
 	return fmt.Sprintf(`service %[1]q {
 		count = %s
 		artifact { source = "$DIR/witness" }
@@ -143,5 +153,5 @@ func (d declaration) text(isReleased bool) string {
 	%s
 	`, d.service, either("two", "2", "1"), d.version, either("their-secret", "shop", teamOf(d.service)), env, port,
 		either("local", "127.0.0.1", ""), portOf(either("their-route", web, d.service)), route,
-		either("forbidden", "2h", "5s"), rollout, service, beside)
+		either("forbidden", "2h", either("patient", "40s", "5s")), rollout, service, beside)
 }

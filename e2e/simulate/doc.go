@@ -8,4 +8,17 @@
 // The judge has no model of instar (judge.go). For each service it keeps which versions, secrets and data are allowed.
 // Exit code 0 narrows them to what was asked for, and any other end allows the old and the new. It checks that after
 // each step. In the end all faults are healed, and the cluster must come to rest (rest.go).
+//
+// Every second history is a bad day (draw_bad_day.go). It has one service with data, and losses that stay (losses.go).
+// The operator then types what refusals and the status recommend (advice.go). These checks are about data:
+//
+//	disks   each acknowledged write is on a living disk or in a backup, unless a loss took it or a command named it
+//	copies  after a copy was current, two nodes have data until the next loss
+//	behind  a copy becomes current if a node has room
+//	data    a restore brings the data that it names, or the newest backup; a failover loses only what it has said
+//	backup  a complete backup stays so, and returns the data of its time
+//	drain   an empty node has no volume
+//	site    a lost site is restored under any name
+//	hint    what a refusal recommends is accepted
+//	advice  following the status makes the service serve, if data is left
 package simulate

@@ -28,9 +28,13 @@ type drawer struct {
 	overlaps   bool
 }
 
-// Draw returns the history of a seed. Every fourth has three nodes. isReleased omits what level 7 lacks.
+// Draw returns the history of a seed. An odd one is a bad day, and every second other one has three nodes.
+// isReleased omits what level 7 lacks.
 func Draw(seed uint64, isReleased bool) History {
 	d := &drawer{Rand: rand.New(rand.NewPCG(seed, 0)), History: History{Nodes: 1}, isReleased: isReleased}
+	if seed%2 == 1 && !isReleased {
+		return d.drawBadDay()
+	}
 	if seed%4 == 0 {
 		d.Nodes = 3
 	}
@@ -95,7 +99,7 @@ func (d *drawer) stepsOf(lines string) (steps []Step) {
 		if service := s.service(); service != "" && !isChosen {
 			who = d.pick(who, who, who, who, who, who, teamOf(service), d.pick("shop", "blog"))
 		}
-		if operationOf(s).cause == nil {
+		if o := operationOf(s); o.cause == nil && !o.isRoutine {
 			s.Who, s.Node = who, d.node()
 		}
 		steps = append(steps, s)

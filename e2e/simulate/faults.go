@@ -3,6 +3,7 @@ package simulate
 import (
 	"context"
 	"errors"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -58,7 +59,15 @@ func (w *world) powerOff(ctx context.Context, i int) (err error) {
 	if w.nodes[i].Running() {
 		err = w.nodes[i].Kill()
 	}
-	return errors.Join(err, w.lab.Vanish(ctx, i+1))
+
+	// A process may start another one just before it is killed.
+	for left := []int{0}; err == nil && len(left) > 0; {
+		if err := w.lab.Vanish(ctx, i+1); err != nil {
+			return err
+		}
+		left, err = w.lab.Processes(ctx, i+1)
+	}
+	return err
 }
 
 func (w *world) killDrivers(ctx context.Context, name string) error {
@@ -91,24 +100,26 @@ func (w *world) killProcess(ctx context.Context, id int) error {
 	return nil
 }
 
-// heal ends all faults, and waits until the nodes are ready.
+// heal ends all faults but the loss of a node, and waits until the nodes are ready.
 func (w *world) heal(ctx context.Context, _ string) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	if err := w.lab.Heal(ctx); err != nil {
+	if err := errors.Join(w.lab.Heal(ctx), w.healStorage()); err != nil {
 		return err
 	}
 	var err error
 	for i, fault := range w.faults {
 		if fault == "pause" {
 			err = errors.Join(err, w.nodes[i].Continue())
-		} else if fault != "isolate" {
+		} else if fault != "isolate" && fault != lost {
 			err = errors.Join(err, w.nodes[i].StartAgain(ctx))
 		}
 	}
-	clear(w.faults)
-	for _, n := range w.nodes {
-		err = errors.Join(err, n.AwaitReady(ctx))
+	maps.DeleteFunc(w.faults, func(_ int, fault string) bool { return fault != lost })
+	for i, n := range w.nodes {
+		if w.faults[i] != lost {
+			err = errors.Join(err, n.AwaitReady(ctx))
+		}
 	}
 	if err != nil {
 		return violated("daemon", "a node does not come back: %s", strings.TrimSpace(err.Error()))

@@ -19,11 +19,14 @@ import (
 //	kill n1
 //
 // "<" gives standard input, ">" keeps the name that the command prints, and "&" does not wait for its end. A step with
-// a variable that is not set is skipped.
+// a variable that is not set is skipped. The lines "bad day" and "slow copies" set the fields below.
 type History struct {
 	Nodes int
 	Steps []Step
 	Files []txtar.File
+
+	IsBadDay bool // volumes have disks of their own, and the operator follows advice
+	IsSlow   bool // copies have little bandwidth, and each declaration of db has the edit "heavy"
 }
 
 // Step is a line of a history.
@@ -89,6 +92,10 @@ func parse(text []byte) (History, error) {
 		case line == "" || line[0] == '#':
 		case line == "nodes 3":
 			h.Nodes = 3
+		case line == "bad day":
+			h.IsBadDay = true
+		case line == "slow copies":
+			h.IsSlow = true
 		case operationOf(parseStep(line)) == nil:
 			return h, fmt.Errorf("line %d: %q is no operation of the random operator", i+1, line)
 		default:
@@ -103,6 +110,12 @@ func (h History) String() string {
 	var archive txtar.Archive
 	if h.Nodes > 1 {
 		archive.Comment = fmt.Appendln(nil, "nodes", h.Nodes)
+	}
+	if h.IsBadDay {
+		archive.Comment = fmt.Appendln(archive.Comment, "bad day")
+	}
+	if h.IsSlow {
+		archive.Comment = fmt.Appendln(archive.Comment, "slow copies")
 	}
 	for _, s := range h.Steps {
 		archive.Comment = fmt.Appendln(archive.Comment, s)

@@ -33,7 +33,7 @@ func TestUnknownStepIsNamed(t *testing.T) {
 
 func TestShrinkKeepsTheLinesThatMatter(t *testing.T) {
 	t.Parallel()
-	h, calls := Draw(1, false), 0
+	h, calls := Draw(2, false), 0
 	h.Steps[3], h.Steps[17] = parseStep("sleep first"), parseStep("sleep second")
 	shrunk := shrink(t.Context(), h, func(h History) bool {
 		calls++

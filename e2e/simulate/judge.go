@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // ViolationError is a broken promise of instar. Other errors are those of the machine, or of this package.
@@ -31,9 +32,16 @@ type judge struct {
 	secrets      map[string]*fact   // by team: the latest value
 	hasPolicy    bool
 	beforePolicy []string // the versions that were applied without it
-	mayFailOver  bool     // db may lose its latest writes after a fault, as declared
 	wasDisturbed bool     // there was a fault, so a node may still have an older route
+
+	failovers  map[string]failover  // of db, by name
+	announced  map[string]time.Time // by the same name: the command has said that only later writes are lost
+	asked      time.Time            // when the latest customer came
+	writerSeen time.Time            // when the first customer of the latest instance of db came
 }
+
+// failover has kept the writes until taken, according to its record.
+type failover struct{ taken, ended time.Time }
 
 type served struct {
 	version, secret fact
@@ -46,12 +54,47 @@ type served struct {
 type volume struct {
 	fact
 	unanswered []string
-	saved      map[string][]string // by the variable with the name of a snapshot or backup
+	saved      map[string][]string // by the name of a snapshot or backup, or the variable with it
 	atSwitches []string            // the values from which a new instance has started
+	past       []era
+}
+
+// era has the values that a volume may have had until some time.
+type era struct {
+	values []string
+	until  time.Time
+}
+
+// retire records that the value has just changed.
+func (v *volume) retire() { v.past = append(v.past, era{v.allowed(), time.Now()}) }
+
+func (v *volume) valueOf(numbers []string) string {
+	isUnanswered := func(n string) bool { return slices.Contains(v.unanswered, n) }
+	return strings.Join(slices.DeleteFunc(slices.Clone(numbers), isUnanswered), " ")
+}
+
+// hasForSure reports whether every allowed value has a write.
+func (v *volume) hasForSure(write string) bool {
+	lacks := func(value string) bool { return !slices.Contains(strings.Fields(value), write) }
+	return !slices.ContainsFunc(v.allowed(), lacks)
+}
+
+// allowFailovers lets the next instance of db lack the writes that its failovers have said they lose.
+func (j *judge) allowFailovers() {
+	data := j.data[db]
+	for name, f := range j.failovers {
+		for _, e := range data.past {
+			isSaid := e.until.After(f.taken) && e.until.After(j.announced[name])
+			if isSaid && f.ended.After(j.writerSeen) {
+				data.now = union(data.now, e.values...)
+			}
+		}
+	}
 }
 
 func newJudge() *judge {
 	j := &judge{services: map[string]*served{}, data: map[string]*volume{}, secrets: map[string]*fact{}}
+	j.failovers, j.announced = map[string]failover{}, map[string]time.Time{}
 	for _, name := range services {
 		j.services[name], j.secrets[teamOf(name)] = &served{}, &fact{}
 		j.secrets[teamOf(name)].is(teamOf(name) + "-0")
@@ -96,12 +139,13 @@ func (j *judge) see(service, number string, a answer) error {
 
 func (j *judge) seeData(service, number string, numbers []string, isNewInstance bool) error {
 	data := j.data[volumeOwner[service]]
-	numbers = slices.DeleteFunc(numbers, func(n string) bool { return slices.Contains(data.unanswered, n) })
-	after := strings.Join(numbers, " ")
+	after := data.valueOf(numbers)
 	before := strings.TrimSpace(strings.TrimSuffix(after, number))
-	if service == db && isNewInstance && j.mayFailOver && j.wasDisturbed {
-		data.now = data.ever
+	if service == db && isNewInstance {
+		j.allowFailovers()
+		j.writerSeen = j.asked
 	}
+	data.retire()
 	if isNewInstance || service != db { // the others write on while a rollout takes its snapshot
 		data.atSwitches = union(data.atSwitches, data.now...)
 	}

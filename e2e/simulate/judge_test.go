@@ -5,6 +5,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/instarhq/instar/core"
 )
@@ -19,15 +20,23 @@ func wantCheck(t *testing.T, name string, err error, want string) {
 
 // tell gives a new judge a story, and returns its first violation. A line is a command, with "!" before it if it fails,
 // or what a customer of db sees: "= VERSION SECRET NUMBER…". The customer has written the last number.
+// A "failover" says that it has the data of the last "copy".
 func tell(story string) (*judge, error) {
 	p := &player{judge: newJudge(), out: io.Discard, variables: map[string]string{}}
+	var copied time.Time
 	for line := range strings.SplitSeq("apply shop-db.1.hcl; = 1 shop-0 1"+story, "; ") {
 		var err error
-		if words := strings.Fields(line); words[0] == "=" {
+		switch words := strings.Fields(line); words[0] {
+		case "copy":
+			copied = time.Now()
+		case "failover":
+			p.judge.failovers["f"] = failover{copied, time.Now()}
+		case "=":
+			p.judge.asked = time.Now()
 			err = p.judge.see(db, words[len(words)-1], answer{
 				Service: db, Instance: words[1], Version: words[1], Secret: words[2], Numbers: strings.Join(words[3:], " "),
 			})
-		} else {
+		default:
 			s := parseStep(strings.TrimPrefix(line, "!"))
 			if s.Who == "" {
 				s.Who = "admin"
@@ -60,8 +69,11 @@ func TestJudgeOfSteps(t *testing.T) {
 		{saved + "!blog@n1 instar volume restore shop-db $s; = 1 shop-0 1 3", "data"},
 		{saved + "apply shop-db.2.hcl; = 2 shop-0 1 2 3; rollback shop-db -restore-data; = 1 shop-0 1 2 4", ""},
 		{saved + "apply shop-db.2.hcl; = 2 shop-0 1 2 3; rollback shop-db -restore-data; = 1 shop-0 1 4", "data"},
-		{saved + "volume failover shop-db; = 1 shop-0 1 3", ""},
-		{saved + "volume failover shop-db; = 1 shop-0 2 3", "data"},
+		{saved + "failover; = 1 shop-0 1 3", "data"}, // in the same instance
+		{"copy; = 1 shop-0 1 2; failover; apply shop-db.2.hcl; = 2 shop-0 1 3", ""},
+		{"copy; = 1 shop-0 1 2; failover; apply shop-db.2.hcl; = 2 shop-0 2 3", "data"},
+		{"= 1 shop-0 1 2; copy; failover; apply shop-db.2.hcl; = 2 shop-0 1 3", "data"},
+		{"copy; failover; apply shop-db.2.hcl; = 2 shop-0 1 2; apply shop-db.3.hcl; = 3 shop-0 1 3", "data"},
 		{"blog@n1 instar service restart shop-db", "teams"},
 		{"policy apply policy.hcl; apply shop-db.2.forbidden.hcl", "policy"},
 	} {

@@ -17,6 +17,8 @@ type operation struct {
 	promise func(*claim)
 	cause   func(w *world, ctx context.Context, target string) error // of a fault
 
+	isRoutine  bool // several commands, or none: see player.routine
+	isLoss     bool // data may be gone with a disk
 	needsNodes bool
 	isNew      bool // level 7 lacks it, or one of its flags
 	isSeamless bool // no request fails while it succeeds (I8)
@@ -85,7 +87,7 @@ var operations = []operation{
 		draw: oneOf("volume move DATA -to NODE -yes", "volume move DATA -to NODE -yes; volume move DATA -cancel"),
 	},
 	{
-		name: "volume failover", uses: "fail-over-volumes", promise: failsOver, needsNodes: true, isNew: true,
+		name: "volume failover", uses: "fail-over-volumes", needsNodes: true, isNew: true,
 		draw: oneOf("vanish $node-of-shop-db; sleep 7s; admin: volume failover shop-db -yes; heal"),
 	},
 	{name: "backup init", uses: "init-backup-repository"},
@@ -96,6 +98,8 @@ var operations = []operation{
 		draw: oneOf("backup init $DIR/backups -password-file password; backup resume; backup create > $b#; " +
 			"backup restore DATA -from $b# -yes"),
 	},
+	{name: "backup restore -all", promise: restoresSite},
+	{name: "backup remove", uses: "remove-backup"},
 	{name: "snapshot save"},
 	{
 		name: "snapshot restore", uses: "restore", promise: restoresCluster,
@@ -123,6 +127,17 @@ var operations = []operation{
 	{name: "kill-instance", cause: (*world).killInstance, draw: oneOf("kill-instance SERVICE")},
 	{name: "heal", cause: (*world).heal},
 	{name: "sleep", cause: (*world).sleep},
+
+	// Only bad days have these.
+	{name: "cluster remove", uses: "remove-member"},
+	{name: "lose", cause: (*world).lose, isLoss: true},
+	{name: "wipe", cause: (*world).wipe, isLoss: true},
+	{name: "fill", cause: (*world).fill},
+	{name: "break-store", cause: (*world).breakStore},
+	{name: "blackout", cause: (*world).blackout},
+	{name: "lose-site", isRoutine: true, isLoss: true},
+	{name: "await-copy", isRoutine: true},
+	{name: "follow-advice", isRoutine: true},
 }
 
 const restoreLines = "snapshot restore f# -yes; sleep 2s; recovery approve -yes"

@@ -23,9 +23,9 @@ var unused = map[string]string{
 		"put-schedule pause-task resume-task",
 	"it needs a job that runs long enough": "cancel-backup-job cancel-task-run",
 	"it needs load":                        "resume-scaling override-scaling simulate-scaling",
-	"customers cannot see its effect": "check-backups remove-backup delete-checkpoint replay-policies save-snapshot " +
+	"customers cannot see its effect": "check-backups delete-checkpoint replay-policies save-snapshot " +
 		"drill prune-snapshots verify-snapshot",
-	"members and tokens are fixed when a history begins": "cluster-init cluster-join cluster-leave remove-member " +
+	"members and tokens are fixed when a history begins": "cluster-init cluster-join cluster-leave " +
 		"create-join-token revoke-join-token create-token revoke-token",
 	"a history cannot keep a printed key in a file": "set-recovery-key adopt-secret-keys",
 	"the judge has no promise for it": "delete-policy except-policy revoke-exception remove-secret remove-volume " +
@@ -55,7 +55,7 @@ func TestEveryOperationIsUsedOrListed(t *testing.T) {
 	}
 	drawn := map[*operation]bool{}
 	for seed := range uint64(60) {
-		for _, s := range Draw(4*seed, false).Steps {
+		for _, s := range append(Draw(4*seed, false).Steps, Draw(2*seed+1, false).Steps...) {
 			drawn[operationOf(s)] = true
 		}
 	}

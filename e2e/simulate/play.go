@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -32,6 +31,9 @@ type player struct {
 	world
 	Outcome
 	judge     *judge
+	custody   custody
+	isBadDay  bool
+	backups   map[string]string // by the name of a complete one: its variable
 	out       io.Writer
 	variables map[string]string
 	running   []command // in the background
@@ -54,7 +56,11 @@ func Play(ctx context.Context, config Config, h History) (_ Outcome, err error) 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	p := &player{judge: newJudge(), out: config.Out, variables: map[string]string{}, answers: map[string]bool{}}
+	p.isBadDay, p.backups = h.IsBadDay, map[string]string{}
 	p.stepLimit = cmp.Or(config.CommandLimit, commandLimit)
+	if h.IsBadDay { // its later steps need the backups of the earlier ones
+		p.stepLimit = cmp.Or(config.CommandLimit, time.Minute)
+	}
 	p.patience = cmp.Or(config.Patience, patience)
 	defer func() { err = errors.Join(err, p.close()) }()
 	if err := p.start(ctx, &config, h); err != nil {
@@ -70,7 +76,7 @@ func Play(ctx context.Context, config Config, h History) (_ Outcome, err error) 
 		return p.Outcome, ctx.Err()
 	}
 	if err != nil {
-		for _, line := range []string{"status", "instance list", "volume list", "audit list -n 150"} {
+		for _, line := range []string{"status", "instance list", "volume list", "volume snapshot list", "audit list -n 150"} {
 			r := p.instar(ctx, p.sound(0), parseStep(line), commandLimit)
 			p.Logs += "--- instar " + line + "\n" + r.stdout + r.stderr
 		}
@@ -80,7 +86,7 @@ func Play(ctx context.Context, config Config, h History) (_ Outcome, err error) 
 }
 
 func (p *player) say(s Step, end string) {
-	_, _ = fmt.Fprintf(p.out, "%s  %-70s # %.200s\n", time.Now().UTC().Format("04:05.0"), s, end)
+	_, _ = fmt.Fprintf(p.out, "%s  %-70s # %.400s\n", time.Now().UTC().Format("04:05.0"), s, end)
 }
 
 func (p *player) step(ctx context.Context, s Step) error {
@@ -99,11 +105,23 @@ func (p *player) step(ctx context.Context, s Step) error {
 		p.judge.wasDisturbed = p.judge.wasDisturbed || o.name != "sleep" && o.name != "heal"
 		err = o.cause(&p.world, ctx, typed.Words[len(typed.Words)-1])
 		p.Succeeded = append(p.Succeeded, s)
+	case o.isRoutine:
+		p.say(s, strings.Join(typed.Words, " "))
+		err = p.routine(ctx, o.name, typed.Words[len(typed.Words)-1])
+		p.Succeeded = append(p.Succeeded, s)
 	default:
 		c, err = p.typeCommand(ctx, s, typed)
+		if err == nil && p.isBadDay {
+			err = p.followRefusal(ctx, s, c.result)
+		}
 	}
 	if err != nil {
 		return err
+	}
+
+	if o.isLoss {
+		p.custody.isCopied = false
+		p.release(ctx)
 	}
 	for i, n := range p.nodes {
 		if p.faults[i] == "" && !n.Running() {
@@ -113,6 +131,16 @@ func (p *player) step(ctx context.Context, s Step) error {
 	return p.visitAll(ctx, c)
 }
 
+func (p *player) routine(ctx context.Context, name, argument string) error {
+	switch name {
+	case "lose-site":
+		return p.loseSite(ctx, argument)
+	case "await-copy":
+		return p.awaitCopy(ctx)
+	}
+	return p.followStatus(ctx, argument)
+}
+
 // expand replaces the variables of a step.
 func (p *player) expand(ctx context.Context, s Step) (_ Step, isPossible bool) {
 	s.Words = slices.Clone(s.Words)
@@ -120,11 +148,10 @@ func (p *player) expand(ctx context.Context, s Step) (_ Step, isPossible bool) {
 		switch kind, service, _ := strings.Cut(word, "-of-"); {
 		case kind == "$instance" && p.judge.services[service] != nil:
 			s.Words[i] = p.judge.services[service].last.Instance
-		case kind == "$node":
-			short, cancel := context.WithTimeout(ctx, commandLimit)
-			view, _ := p.nodes[p.sound(0)].API.Volume(short, service, "data") // without an answer it is not set
-			cancel()
-			s.Words[i] = view.Volume.Node
+		case kind == "$node", kind == "$copy", kind == "$spare":
+			s.Words[i] = p.nodeOf(ctx, kind, service)
+		case word == "$lost":
+			s.Words[i] = p.lostNode()
 		case strings.HasPrefix(word, "$DIR"):
 			s.Words[i] = p.file(word[len("$DIR"):])
 		case word[0] == '$':
@@ -134,8 +161,7 @@ func (p *player) expand(ctx context.Context, s Step) (_ Step, isPossible bool) {
 	if s.Keep != "" {
 		s.Words = append(s.Words, "-o", "json")
 	}
-	// An operator must make sure that the machine is off.
-	isRash := s.has("failover") && !slices.Equal(slices.Collect(maps.Values(p.faults)), []string{"vanish"})
+	isRash := s.has("failover") && !p.isWriterOff(ctx)
 	return s, !isRash && !slices.Contains(s.Words, "")
 }
 
@@ -149,6 +175,8 @@ func (p *player) typeCommand(ctx context.Context, s, typed Step) (*claim, error)
 			return nil, err
 		}
 	}
+	delete(p.judge.data[db].saved, newestBackup)
+	p.lookAround(ctx, at, typed)
 	p.promise(&claim{judge: p.judge, Step: s})
 	for _, other := range p.running { // it may take effect after this one
 		p.promise(&claim{judge: p.judge, Step: other.Step})
@@ -166,11 +194,31 @@ func (p *player) typeCommand(ctx context.Context, s, typed Step) (*claim, error)
 	}
 	r := p.instar(ctx, at, typed, p.stepLimit)
 	unanswered := stop()
+	p.lookAround(ctx, at, typed)
+
 	c, err := p.finish(s, r, isAlone)
-	if err == nil && unanswered != nil && c.isFinal {
-		err = violated("requests", "a request to %s has failed: %v", web, unanswered)
+	switch {
+	case err != nil || !c.isFinal:
+		return c, err
+	case unanswered != nil:
+		return c, violated("requests", "a request to %s has failed: %v", web, unanswered)
+	case o.name == "backup create" && s.Keep != "":
+		p.backups[p.variables[s.Keep]] = "$" + s.Keep
 	}
-	return c, err
+	return c, p.judgeClaim(ctx, typed, r)
+}
+
+// lookAround tells the judge what it must know of the data before and after a command.
+func (p *player) lookAround(ctx context.Context, at int, typed Step) {
+	switch operationOf(typed).name {
+	case "backup restore", "backup restore -all", "volume restore":
+		p.noteSaved(ctx)
+	case "backup create", "volume snapshot", "snapshot restore":
+		p.readFailovers(ctx, at)
+	case "backup remove", "volume snapshot remove":
+		p.custody.named = union(p.custody.named, typed.Words...)
+		p.release(ctx)
+	}
 }
 
 func (p *player) promise(c *claim) {
@@ -182,8 +230,8 @@ func (p *player) promise(c *claim) {
 // finish judges the end of a command.
 func (p *player) finish(s Step, r result, isAlone bool) (*claim, error) {
 	_, cause, _ := strings.Cut(r.stderr, "error: ")
-	p.say(s, fmt.Sprint("exit ", r.exit, " ", strings.Join(strings.Fields(cause), " ")))
-	c := &claim{judge: p.judge, Step: s, isFinal: r.exit == 0 && isAlone && !s.has("-detach")}
+	p.say(s, fmt.Sprint("exit ", r.exit, " ", strings.Join(strings.Fields(cmp.Or(cause, r.stderr)), " ")))
+	c := &claim{judge: p.judge, Step: s, result: r, isFinal: r.exit == 0 && isAlone && !s.has("-detach")}
 	if !slices.Contains([]int{0, exitFailed, exitDenied}, r.exit) || s.has("-detach") || s.has("recovery") {
 		p.hasUnfinished = true
 	}

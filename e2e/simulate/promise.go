@@ -1,9 +1,6 @@
 package simulate
 
-import (
-	"slices"
-	"strings"
-)
+import "slices"
 
 // claim is a command that the judge follows. Its promise is called twice: before it starts, and after exit code 0.
 type claim struct {
@@ -11,6 +8,7 @@ type claim struct {
 	Step
 	// isFinal: it has succeeded, has waited for its effect, and no other command has run beside it.
 	isFinal bool
+	result  result
 
 	serving, silent []string // the services that must answer now, and must not
 	broken          error    // it must not have succeeded
@@ -45,7 +43,6 @@ func applies(c *claim) {
 		if !c.hasPolicy {
 			c.beforePolicy = append(c.beforePolicy, d.version)
 		}
-		c.mayFailOver = c.mayFailOver || d.has("auto")
 	}
 }
 
@@ -83,6 +80,9 @@ func returns(c *claim) {
 func restoresCluster(c *claim) {
 	returns(c)
 	c.hasPolicy = false
+	if len(c.failovers) > 0 { // the volume may be on its former node again
+		c.data[db].may(c.data[db].ever...)
+	}
 	for _, secret := range c.secrets {
 		secret.may(secret.ever...)
 	}
@@ -121,26 +121,34 @@ func setsSecret(c *claim) {
 
 // saves remembers the data. No customer writes while a command with a name runs.
 func saves(c *claim) {
+	c.allowFailovers()
 	for _, data := range c.data {
 		data.saved["$"+c.Keep] = data.allowed()
 	}
 }
 
+// newestBackup is the key in volume.saved for a restore that names nothing.
+const newestBackup = ""
+
 func restores(c *claim) {
-	data := c.data[c.service()]
-	if i := slices.IndexFunc(c.Words, func(word string) bool { return strings.HasPrefix(word, "$") }); i >= 0 {
-		c.replaces(data, data.saved[c.Words[i]])
+	data, from := c.data[c.service()], newestBackup
+	for _, word := range c.Words {
+		if data.saved[word] != nil {
+			from = word
+		}
 	}
+	c.replaces(data, data.saved[from])
 }
 
-func failsOver(c *claim) {
-	c.replaces(c.data[db], c.data[db].ever)
-	c.mayFailOver = c.mayFailOver || c.Background
+func restoresSite(c *claim) {
+	c.replaces(c.data[db], c.data[db].saved[newestBackup])
+	restoresCluster(&claim{judge: c.judge})
 }
 
 func (c *claim) replaces(data *volume, with []string) {
 	data.atSwitches = union(data.atSwitches, with...)
 	if c.isFinal {
+		data.retire()
 		data.is(with...)
 	} else {
 		data.may(with...)

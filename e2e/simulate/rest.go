@@ -21,6 +21,11 @@ func (p *player) comeToRest(ctx context.Context) error {
 	if err := errors.Join(p.heal(ctx, ""), p.collect(true)); err != nil {
 		return err
 	}
+	if p.isBadDay {
+		if err := p.followStatus(ctx, ""); err != nil {
+			return err
+		}
+	}
 	for deadline := time.Now().Add(p.patience); ; {
 		if err := p.visitAll(ctx, &claim{}); err != nil {
 			return err
@@ -41,7 +46,7 @@ func (p *player) comeToRest(ctx context.Context) error {
 
 // findUnrest returns what is a violation if it lasts.
 func (p *player) findUnrest(ctx context.Context) error {
-	api := p.nodes[0].API
+	api := p.api()
 	if recovery, err := api.Recovery(ctx); err == nil && recovery.Approved.IsZero() {
 		if _, err := p.typeCommand(ctx, approval, approval); err != nil {
 			return err
@@ -53,8 +58,11 @@ func (p *player) findUnrest(ctx context.Context) error {
 		return violated("daemon", "there is no status: %v", err)
 	}
 	for _, service := range services {
+		if p.isBadDay && len(p.custody.usable(p.survey(ctx))) == 0 {
+			break // the losses have taken all data
+		}
 		for at := range p.nodes {
-			a, _ := p.ask(ctx, at, service, "", quiet) // without an answer it names no service
+			a, _ := p.ask(ctx, p.sound(at), service, "", quiet) // without an answer it names no service
 			if err := p.judge.seeAtRest(&status, service, a); err != nil {
 				return err
 			}
@@ -65,6 +73,9 @@ func (p *player) findUnrest(ctx context.Context) error {
 	}
 	if health, err := api.Health(ctx); err != nil || health.Seq != status.Seq {
 		return violated("rest", "the log has grown from %d to %d records in %s", status.Seq, health.Seq, quiet)
+	}
+	if p.isBadDay {
+		return p.judgeBackups(ctx)
 	}
 	return nil
 }
@@ -137,7 +148,7 @@ func waitsForPerson(status *core.Status, service string) bool {
 
 // judgeLog checks the invariants that the audit log shows.
 func (p *player) judgeLog(ctx context.Context) error {
-	records, err := logjudge.Read(ctx, p.nodes[0].API)
+	records, err := logjudge.Read(ctx, p.api())
 	if err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ type Config struct {
 	Bin          string        // the folder with the binaries
 	Witness      string        // the folder with the program witness
 	Patience     time.Duration // in which the cluster must come to rest; 0: two minutes
-	CommandLimit time.Duration // after which the operator stops waiting for a step; 0: 20 seconds
+	CommandLimit time.Duration // after which the operator stops waiting for a step; 0: 20 s, or 60 on a bad day
 	Out          io.Writer
 }
 
@@ -30,6 +30,7 @@ type Search struct {
 	Jobs      int           // histories at once
 	ShrinkFor time.Duration // for each failure
 	Released  bool          // draw only what earlier releases have
+	BadDays   bool          // play only those
 	Findings  string        // the folder for SEED.txtar and SEED.log of each failure
 
 	mu                       sync.Mutex
@@ -49,7 +50,11 @@ func (s *Search) Run(ctx context.Context) error {
 	for range s.Jobs {
 		group.Go(func() {
 			for more := true; more; more = ctx.Err() == nil && time.Now().Before(end) {
-				s.try(ctx, s.Seed+drawn.Add(1)-1)
+				n := drawn.Add(1) - 1
+				if s.BadDays {
+					n = 2*n + 1 - s.Seed%2
+				}
+				s.try(ctx, s.Seed+n)
 			}
 		})
 	}

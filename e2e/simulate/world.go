@@ -8,9 +8,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
+	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/e2e/lab"
 	"github.com/instarhq/instar/e2e/node"
 )
@@ -25,16 +29,23 @@ const (
 
 // world is the cluster of one history. Each node has its own network, so that all use the same ports.
 type world struct {
-	dir    string
-	lab    *lab.Lab
-	nodes  []*node.Node
-	tokens map[string]string // by team
-	faults map[int]string    // by the index of a node: the name of its fault
+	dir, bin string
+	lab      *lab.Lab
+	nodes    []*node.Node
+	tokens   map[string]string // by team
+	faults   map[int]string    // by the index of a node: the name of its fault
+
+	former []*node.Node // of lost sites
+	store  store
+	mounts []string
+	full   map[int]bool // by the index of a node: its disk is full
+	isSlow bool
 }
 
 // start leaves a world that the caller must close, also after an error.
 func (w *world) start(ctx context.Context, config *Config, h History) (err error) {
 	w.tokens, w.faults = map[string]string{}, map[int]string{}
+	w.bin, w.full, w.isSlow = config.Bin, map[int]bool{}, h.IsSlow
 	w.dir, err = node.TempDir()
 	if err == nil {
 		err = w.writeFiles(config.Witness, h)
@@ -43,7 +54,12 @@ func (w *world) start(ctx context.Context, config *Config, h History) (err error
 		w.lab, err = lab.New(ctx, h.Nodes)
 	}
 	if err == nil {
-		err = w.startNodes(ctx, config.Bin, h.Nodes)
+		err = w.startNodes(ctx, h.Nodes)
+	}
+	for i := range w.nodes {
+		if err == nil && h.IsBadDay {
+			err = w.mountDisk(i)
+		}
 	}
 	for _, team := range []string{"shop", "blog"} {
 		if err == nil {
@@ -63,7 +79,7 @@ func (w *world) read(name string) string {
 func (w *world) writeFiles(witness string, h History) error {
 	err := errors.Join(os.CopyFS(w.file("witness"), os.DirFS(witness)), os.Mkdir(w.file("notes"), 0o700),
 		os.Chmod(w.file("notes"), 0o777), //nolint:gosec // instances run as other users
-		os.WriteFile(w.file("password"), []byte("open sesame"), 0o600))
+		os.WriteFile(w.file("password"), []byte(password), 0o600), w.createStore())
 	for _, file := range h.Files {
 		text := strings.ReplaceAll(string(file.Data), "$DIR", w.dir)
 		err = errors.Join(err, os.WriteFile(w.file(filepath.Base(file.Name)), []byte(text), 0o600))
@@ -71,23 +87,43 @@ func (w *world) writeFiles(witness string, h History) error {
 	return err
 }
 
-func (w *world) startNodes(ctx context.Context, bin string, count int) error {
-	if count > 1 {
-		cluster, err := node.StartCluster(ctx, node.ClusterOptions{
-			Bin: bin, Dir: w.dir, Voters: count, Host: w.lab.Address, Port: 4748, Wrap: w.lab.Enter, Config: targets,
-			Member: `node_grace = "8s"`,
-		})
-		if cluster != nil {
-			w.nodes = cluster.Nodes
-		}
+// api returns the client of a node without a fault, if there is one.
+func (w *world) api() *client.Client { return w.nodes[w.sound(0)].API }
+
+// enter returns the command line that runs instard on a host.
+func (w *world) enter(host int, command []string) []string {
+	return w.lab.Enter(host, append([]string{"env", "PATH=" + w.file("path") + ":" + os.Getenv("PATH")}, command...))
+}
+
+func (w *world) startNodes(ctx context.Context, count int) error {
+	if count == 1 {
+		return w.startAlone(ctx, "n1", "n1")
+	}
+
+	config := targets
+	if w.isSlow {
+		config += `volumes { bandwidth = "512KiB" }`
+	}
+	cluster, err := node.StartCluster(ctx, node.ClusterOptions{
+		Bin: w.bin, Dir: w.dir, Voters: count, Host: w.lab.Address, Port: 4748, Wrap: w.enter, Config: config,
+		Member: `node_grace = "8s"`,
+	})
+	if cluster != nil {
+		w.nodes = cluster.Nodes
+	}
+	return err
+}
+
+// startAlone starts a standalone node.
+func (w *world) startAlone(ctx context.Context, dir, name string) error {
+	config := w.file(dir + ".hcl")
+	if err := os.WriteFile(config, fmt.Appendf(nil, "node { name = %q }\n%s", name, targets), 0o600); err != nil {
 		return err
 	}
-	if err := os.WriteFile(w.file("n1.hcl"), []byte("node { name = \"n1\" }\n"+targets), 0o600); err != nil {
-		return err
-	}
+
 	only, err := node.Start(ctx, node.Options{
-		Bin: bin, DataDir: w.file("n1"), Config: w.file("n1.hcl"),
-		Wrap: func(command []string) []string { return w.lab.Enter(1, command) },
+		Bin: w.bin, DataDir: w.file(dir), Config: config,
+		Wrap: func(command []string) []string { return w.enter(1, command) },
 	})
 	if only != nil {
 		w.nodes = []*node.Node{only}
@@ -136,7 +172,7 @@ func (w *world) instar(ctx context.Context, at int, s Step, limit time.Duration)
 }
 
 func (w *world) logs() (all string) {
-	for _, n := range w.nodes {
+	for _, n := range slices.Concat(w.former, w.nodes) {
 		name := filepath.Base(n.LogPath())
 		all += "--- " + name + "\n" + w.read(name)
 	}
@@ -150,8 +186,14 @@ func (w *world) close() (err error) {
 		// The teardown removes the control groups, which outlive the processes.
 		err = errors.Join(err, w.powerOff(ctx, i), n.Teardown(ctx))
 	}
+	for _, n := range w.former {
+		err = errors.Join(err, n.Teardown(ctx))
+	}
+	for _, dir := range w.mounts {
+		err = errors.Join(err, unix.Unmount(dir, unix.MNT_DETACH))
+	}
 	if w.lab != nil {
 		err = errors.Join(err, w.lab.Close())
 	}
-	return errors.Join(err, os.RemoveAll(w.dir))
+	return errors.Join(err, w.store.close(), os.RemoveAll(w.dir))
 }

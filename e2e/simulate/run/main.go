@@ -28,6 +28,7 @@ func main() {
 	flag.DurationVar(&s.ShrinkFor, "shrink", 3*time.Minute, "for how long a failure is shrunk")
 	flag.DurationVar(&s.Patience, "patience", 0, "in which a cluster must come to rest (default 2m)")
 	flag.BoolVar(&s.Released, "released", false, "draw only what releases from level 7 on have, for -bin")
+	flag.BoolVar(&s.BadDays, "bad-days", false, "play only the odd seeds, which lose nodes, disks and sites")
 	replay := flag.String("replay", "", "play the history in this file instead")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

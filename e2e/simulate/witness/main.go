@@ -8,6 +8,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -56,12 +57,30 @@ func run(address string) error {
 		if syscall.Flock(lock, syscall.LOCK_EX|syscall.LOCK_NB) != nil {
 			return note("violations", "writers: "+instance+" has started beside another instance")
 		}
+		if err := createData(); err != nil {
+			return err
+		}
 	}
 	if os.Getenv("MODE") == "late" {
 		time.Sleep(time.Second) //nolint:forbidigo // a slow start, as declared
 	}
 	server := http.Server{Addr: address, ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(answer)}
 	return server.ListenAndServe()
+}
+
+// createData fills a new volume. BALLAST is the size of a file that makes it slow to copy.
+func createData() error {
+	if _, err := os.Stat(numbers); err == nil {
+		return nil
+	}
+
+	size, _ := strconv.Atoi(os.Getenv("BALLAST")) // it may not be set
+	ballast := make([]byte, size)
+	_, _ = rand.Read(ballast) // it never fails
+	if err := os.WriteFile("data/ballast", ballast, 0o666); err != nil {
+		return err
+	}
+	return os.WriteFile(numbers, nil, 0o666)
 }
 
 func answer(w http.ResponseWriter, r *http.Request) {
