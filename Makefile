@@ -120,10 +120,11 @@ chaos: programs ## three hosts under faults at random: DURATION=10m, SEED=N repe
 	@mkdir -p build/chaos && $(STATIC) -o build/chaos/ ./examples/shop ./e2e/announce
 	$(RUN) ./e2e/chaos/run -bin build/bin -shop build/chaos -duration $(DURATION) -seed $(SEED)
 
-simulate: programs ## a random operator: DURATION=10m, SEED=N repeats the commands, REPLAY=FILE plays one history; needs root
+simulate: $(if $(AGAINST),,programs) ## a random operator: DURATION=10m, SEED=N repeats the commands, REPLAY=FILE plays one history, AGAINST=COMMIT uses its programs; needs root
 	@.ci/setup
 	@$(STATIC) -ldflags "-s -w" -o build/witness/ ./e2e/simulate/witness
-	@$(RUN) ./e2e/simulate/run -duration $(DURATION) -seed $(SEED) -replay "$(REPLAY)" $(FLAGS)
+	@bin=$(if $(AGAINST),$$(GO=$(GO) e2e/simulate/against "$(AGAINST)"),build/bin) && \
+	  $(RUN) ./e2e/simulate/run -bin "$$bin" -duration $(DURATION) -seed $(SEED) -replay "$(REPLAY)" $(FLAGS)
 
 # Releases are signed if INSTAR_SIGNING_KEY names the file of an SSH key.
 UNSIGNED = $(if $(INSTAR_SIGNING_KEY),,--skip sign)
