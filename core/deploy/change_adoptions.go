@@ -171,6 +171,9 @@ func (t *takeover) adopt(o *adoption, found *answer) {
 	}
 
 	t.reserveRoom(o, found)
+	if found.IsOpen {
+		t.warn(o.Name, "all users of node %s can enter volume %s, which gets the mode of %s", found.node, o.id, found.Dir)
+	}
 	if !isDeclared {
 		t.found = append(t.found, foundVolume{
 			service: o.Name, declared: o.block, node: found.node, original: found.Source, number: o.stored.Number,

@@ -76,6 +76,7 @@ func TestBoundDirectoryNeverHasTwoWriters(t *testing.T) {
 	adopting := quickly("shop-web", fmt.Sprintf(`volume "pg" { adopt = "%s/pg" }`, s.dir))
 	s.write("compose.instar.hcl", withRollout(adopting, `start_deadline = "10s"`))
 	s.instar(1, "apply -yes -var WORD=bad", "adopts a copy")
+	s.awaitPage("/log", "compose source")
 	s.shell("echo later >>pg/log")
 	s.awaitPage("/log", "compose source later")
 
@@ -83,13 +84,13 @@ func TestBoundDirectoryNeverHasTwoWriters(t *testing.T) {
 	s.write("compose.instar.hcl", withRollout(adopting, `bake = "1h"`))
 	s.instar(0, "apply -yes -detach -var WORD=baking")
 	s.awaitPage("/log", "compose source later baking")
-	s.instar(0, "rollout abort shop-web/3 -yes")
+	s.instar(0, "rollout abort shop-web/3")
 	s.awaitPage("/log", "compose source later baking source")
 
 	s.write("compose.instar.hcl", adopting)
 	s.instar(0, "apply -yes -var WORD=managed")
 	s.instar(1, "rollback shop-web -yes", "outdated data")
-	s.instar(0, "volume snapshot shop-web -yes")
+	s.instar(0, "volume snapshot shop-web")
 	s.awaitPage("/log", "compose source later baking source managed")
 	if got := strings.Fields(s.shell("cat pg/log")); len(got) != 3 {
 		t.Errorf("the original has %q", got)

@@ -134,7 +134,7 @@ func TestProjectIsTakenOverAndOutlivesItsMachines(t *testing.T) {
 
 	t.Log("all machines are lost")
 	repository, password := harness.ResticPlace(t)
-	s.instar(0, "cluster remove n2 -yes")
+	s.instar(0, "cluster remove n2 -wait")
 	s.instar(0, "backup init "+repository+" -password-file "+password)
 	s.instar(0, "backup create")
 	harness.FailOn(t, s.Teardown(t.Context()))

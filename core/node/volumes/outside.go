@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -47,6 +48,9 @@ func (v *Config) Examine(
 	if err != nil && !found.IsPartial {
 		found.Refusal = fmt.Sprintf("instard cannot read it: %v", err)
 	}
+
+	info, err := os.Stat(found.Dir)
+	found.IsOpen = err == nil && info.Mode()&0o001 != 0
 
 	found.Room, err = volumedir.Dir(v.Dir).RoomFor(q.Volume.ID(q.Service), found.Dir)
 	return found, err

@@ -28,6 +28,8 @@ type Outside struct {
 	Writers []sdk.VolumeWriter `json:"writers,omitempty"`
 	Extent  Extent             `json:"extent,omitzero"`
 	Room    Room               `json:"room,omitzero"`
+	// IsOpen: the mode of Dir lets all users in. That of its copy will, too, without private directories above it.
+	IsOpen bool `json:"is_open,omitempty"`
 	// IsPartial: there was no time to measure all files.
 	IsPartial bool `json:"is_partial,omitempty"`
 }

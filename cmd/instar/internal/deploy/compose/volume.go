@@ -118,7 +118,10 @@ func isRootOfNode(m types.ServiceVolumeConfig) bool {
 	return m.Type == types.VolumeTypeBind && m.Source == "/"
 }
 
-var windowsPathRE = regexp.MustCompile(`^([A-Za-z]:|\\\\)`)
+var (
+	windowsPathRE = regexp.MustCompile(`^([A-Za-z]:|\\\\)`)
+	engineNameRE  = regexp.MustCompile(`^[a-zA-Z0-9][\w.-]*$`)
+)
 
 // absolute returns a bound path as one of this machine.
 func (c *converter) absolute(source string) string {
@@ -147,6 +150,8 @@ func (c *converter) sourceOf(v *volume) string {
 		c.note(at, "it stays the engine's volume %s, of which each node has its own", name)
 	case v.owner() == nil || len(users) < len(v.uses):
 		c.note(at, "it stays the engine's volume %s, because no service writes to it, or one has it twice", name)
+	case !engineNameRE.MatchString(name): // no engine can have its data
+		return ""
 	default:
 		v.adopt = core.EngineVolume + name
 		c.allow(allowVolumes, v.adopt)
