@@ -133,7 +133,8 @@ func compareVolume(r state.Reader, service string, had *core.VolumeSpec, next *c
 	id := had.ID(service)
 	moved := ""
 	for _, v := range next.Volumes {
-		isKept := isSameData(had, &v) || continuesSource(r, service, had, &v)
+		successor, _ := state.SuccessorOf(r, service, &v) // the node mounts it in place of that source
+		isKept := isSameData(had, &v) || successor.ID() == id || continuesSource(r, service, had, &v)
 		if isKept && (v.Path == had.Path || had.Path == "") {
 			return leftData{}, false
 		}

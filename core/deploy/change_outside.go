@@ -222,7 +222,7 @@ func (t *takeover) findSource(ctx context.Context, d *core.Declared, v core.Volu
 	case v.EngineName() != "":
 		t.warn(d.Name, "volume %s starts empty: %s does not exist on %s", v.ID(d.Name), v.Source, where)
 	default:
-		t.refuse(d.Name, fmt.Sprintf("instar does not create it; if it may be empty, run there: mkdir -p %q", v.Source),
+		t.refuse(d.Name, fmt.Sprintf("to start empty, run there: mkdir -p %q", v.Source),
 			"service %q needs the directory %s, which does not exist on %s", d.Name, v.Source, where)
 	}
 }

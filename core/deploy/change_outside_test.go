@@ -34,7 +34,7 @@ func withTwoNodes(t *testing.T) *Engine {
 			state.Nodes.Put(tx, name, core.Node{Format: core.Format, Name: name, Targets: []core.Target{target}})
 			state.Drivers.Put(tx, core.DriverID(name, core.DriverCompute, "process"), core.Driver{
 				Format: core.Format, Node: name, Kind: core.DriverCompute, Name: "process",
-				Capabilities: []string{string(sdk.CapVolumes)},
+				Capabilities: []string{string(sdk.CapVolumes), string(sdk.CapProjects)},
 			})
 		}
 	})

@@ -84,7 +84,10 @@ func TestBoundDirectoryNeverHasTwoWriters(t *testing.T) {
 	s.write("compose.instar.hcl", withRollout(adopting, `bake = "1h"`))
 	s.instar(0, "apply -yes -detach -var WORD=baking")
 	s.awaitPage("/log", "compose source later baking")
-	s.instar(0, "rollout abort shop-web/3")
+	if strings.Contains(s.instar(0, "rollout abort shop-web/3"), "without the data") {
+		t.Error("the abort warns of a loss")
+	}
+	s.awaitOutput("volume snapshot list shop-web -o json", "went on with other data") // the first copy
 	s.awaitPage("/log", "compose source later baking source")
 
 	s.write("compose.instar.hcl", adopting)
@@ -138,8 +141,9 @@ func TestProjectIsPrunedAndDeletedAsAWhole(t *testing.T) {
 			quickly("shop-tool", "")
 	}
 	s.write("compose.instar.hcl", overlay(`bake = "0s"`)+quickly("shop-old", ""))
-	s.shell("docker-compose up -d worker")
-	s.shell("until docker-compose exec -T worker test -s /data/log; do :; done; docker-compose down")
+	s.shell("docker-compose up -d web worker")
+	s.awaitPage("/log", "compose")
+	s.shell("docker-compose down")
 	s.setWord("instar")
 	s.instar(0, "apply -yes -profile tools")
 	s.awaitPage("/log", "compose instar")

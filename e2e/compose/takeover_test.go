@@ -81,6 +81,7 @@ func (s *site) loadShopImages() {
 // of the database's machine, and the loss of all machines.
 func TestProjectIsTakenOverAndOutlivesItsMachines(t *testing.T) {
 	soak.Only(t)
+	t.Parallel()
 	const orders = "/cgi-bin/orders"
 	const hashOriginal = `cd "$(docker volume inspect -f '{{.Mountpoint}}' shop_data)"; tar c . | sha256sum`
 	s := newSite(t, 3)

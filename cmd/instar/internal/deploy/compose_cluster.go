@@ -170,7 +170,7 @@ func (p *composeProject) explainRefusal(c *cli.Context, refusal error) {
 		return
 	}
 
-	p.tell(c, "the configuration of the nodes must allow this:")
+	p.tell(c, "if a node does not allow something, here is all that the project needs in its configuration:")
 	for line := range strings.SplitSeq(p.result.NodeConfig, "\n") {
 		p.tell(c, "  "+line)
 	}

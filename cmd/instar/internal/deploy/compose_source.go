@@ -141,6 +141,7 @@ func (p *composeProject) evaluate(c *cli.Context, schemas spec.Schemas, isDraft 
 		return read.Set, err
 	}
 
+	p.result.ForgetAdopted(&read.Set)
 	p.sayNotes(c)
 	for i := range read.Set.Secrets {
 		d := &read.Set.Secrets[i]

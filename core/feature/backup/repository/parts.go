@@ -19,7 +19,9 @@ func dataVolumes(r state.Reader) (all []core.Volume) {
 	for name, svc := range state.Services.All(r) {
 		revision, _ := state.Revisions.Get(r, core.RevisionID(name, svc.Active))
 		for _, v := range revision.Spec.Volumes {
-			if v.StaysOnNode() || v.ReadOnly {
+			_, isReplaced := state.SuccessorOf(r, name, &v)
+			hasObject := v.StaysOnNode() || isReplaced
+			if hasObject || v.ReadOnly {
 				continue
 			}
 			shared := core.Volume{Service: name, Name: v.Name, Source: v.Source}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
@@ -33,6 +34,7 @@ type Note struct {
 	Rank Rank   `json:"rank"`
 
 	service string
+	source  string // it holds only while a volume has this source
 	kind    string // the same for notes that say the same about other places
 }
 
@@ -50,6 +52,24 @@ func (c *converter) note(k key, format string, args ...any) {
 
 func (c *converter) noteBroken(k key, format string, args ...any) {
 	c.noteAt(c.entryOf(k), Broken, format, args...)
+}
+
+// noteSource is note for a volume that instar does not manage.
+func (c *converter) noteSource(source string, k key, format string, args ...any) {
+	before := len(c.result.Notes)
+	c.note(k, format, args...)
+	if len(c.result.Notes) > before {
+		c.result.Notes[before].source = source
+	}
+}
+
+// ForgetAdopted removes the notes about sources that the overlay has made managed volumes.
+func (r *Result) ForgetAdopted(set *core.Set) {
+	for _, d := range set.Services {
+		for _, original := range d.Adopt {
+			r.Notes = slices.DeleteFunc(r.Notes, func(n Note) bool { return n.source == original })
+		}
+	}
 }
 
 func (c *converter) entryOf(k key) entry {

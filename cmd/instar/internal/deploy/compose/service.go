@@ -164,6 +164,8 @@ func rolloutOf(s *service) *block {
 		b.text("strategy", "rolling").set("max_surge", "0").set("max_unavailable", strconv.FormatUint(max(step, 1), 10))
 	case step > 0:
 		b.text("strategy", "rolling").set("max_surge", strconv.FormatUint(step, 10))
+	case len(s.ports) == 0: // it may be a worker, whose old version must not go on taking jobs
+		b.text("keep_previous", "0s")
 	}
 	if update.Monitor > 0 {
 		b.text("bake", duration(time.Duration(update.Monitor)))

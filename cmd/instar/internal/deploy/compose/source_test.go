@@ -70,8 +70,8 @@ func TestImageAddsPortsAndVolumes(t *testing.T) {
 
 	web := specs["shop-web"]
 	got := fmt.Sprintln(len(web.Ports), web.Routes[0].Name, web.Health[0].Type, web.Single, len(web.Volumes),
-		web.Volumes[0].Path, len(specs["shop-many"].Volumes))
-	if want := "2 shop-web http true 1 /data 0\n"; got != want {
+		web.Volumes[0].Path, len(specs["shop-many"].Volumes), specs["shop-many"].Rollout.KeepPrevious)
+	if want := "2 shop-web http true 1 /data 0 0s\n"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

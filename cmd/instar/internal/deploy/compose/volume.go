@@ -87,8 +87,9 @@ func (c *converter) findVolumes() {
 			case m.Type == types.VolumeTypeBind:
 				want.id, want.source = c.onNode(m.Source), c.onNode(m.Source)
 				if c.isInProject(m.Source) && !m.ReadOnly {
-					c.note(at, "it stays a directory of the node, without snapshots, moves and failover. For those, give its "+
-						"volume adopt in place of source")
+					c.noteSource(want.source, at,
+						"it stays a directory of the node, without snapshots, moves and failover. For those, give its "+
+							"volume adopt in place of source")
 				}
 			case m.Type != types.VolumeTypeVolume || m.Volume != nil && m.Volume.Subpath != "":
 				c.noteBroken(at, "not converted, so data there is LOST with the instance. Add a volume for this path")
@@ -144,8 +145,9 @@ func (c *converter) sourceOf(v *volume) string {
 		c.noteBroken(key{"volumes", v.id}, "create %s on the node with docker volume create and these options. "+
 			"Otherwise the engine creates a plain one", name)
 	case bool(config.External) || c.KeepVolumes:
-		c.note(at, "it stays the engine's volume %s, without snapshots, backups and failover. For those, give it adopt in "+
-			"place of source", name)
+		c.noteSource(core.EngineVolume+name, at,
+			"it stays the engine's volume %s, without snapshots, backups and failover. For those, give it adopt in "+
+				"place of source", name)
 	case slices.ContainsFunc(v.uses, func(u volumeUse) bool { return u.isGlobal() }):
 		c.note(at, "it stays the engine's volume %s, of which each node has its own", name)
 	case v.owner() == nil || len(users) < len(v.uses):
