@@ -3,6 +3,8 @@
 // hop: one client calls an instance through the link on its node, and directly, in turn, over connections that stay
 // open. The difference of the medians is the latency that the link adds.
 //
+// project: a container calls another by name, in a project and without one, in turn. It needs root and dockerd.
+//
 // switch: the time between the first and the last route of an environment that has switched, for 1, 10 and 50 services.
 package main
 
@@ -13,6 +15,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 
 	"github.com/instarhq/instar/e2e/bench/report"
@@ -41,9 +44,13 @@ func run(ctx context.Context, rounds, switches int) (err error) {
 	if err != nil {
 		return err
 	}
+	inProject, err := measureProject(ctx, dir, rounds)
+	if err != nil {
+		return err
+	}
 	more, err := measureSwitches(ctx, dir, switches)
 	if err != nil {
 		return err
 	}
-	return report.Write(os.Stdout, "environment", append(rows, more...))
+	return report.Write(os.Stdout, "environment", slices.Concat(rows, inProject, more))
 }
