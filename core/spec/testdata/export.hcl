@@ -39,6 +39,7 @@ service "once" {
 }
 service "web" {
   grace      = "1m"
+  project    = "shop"
   depends_on = ["db"]
   allow_from = []
 
@@ -64,6 +65,7 @@ service "web" {
   port "http" {
     number    = 8080
     called_at = 80
+    early     = true
   }
 
   resources {
