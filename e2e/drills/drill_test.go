@@ -44,10 +44,12 @@ func TestDrillIsIsolated(t *testing.T) {
 	})
 	s.backUp("-exclude", "cache/*")
 	harness.ScriptIn(t, source, "touch newer")
+	s.ApplyDiary(harness.Diary{Name: "later", Volume: "data", Word: "x"})
 
 	list := "find . " + source + " -printf '%p %s %T@\\n'"
 	before := harness.ScriptIn(t, s.repository, list)
-	s.expect(0, "backup drill", "files: passed; the data was", "cache: not tested: no backup has its data")
+	s.expect(0, "backup drill", "files: passed; the data was", "cache: not tested: no backup has its data",
+		"later: not tested")
 	if after := harness.ScriptIn(t, s.repository, list); after != before {
 		t.Errorf("the files have changed from\n%s\nto\n%s", before, after)
 	}

@@ -144,6 +144,16 @@ func mountKernel() error {
 			return err
 		}
 	}
+
+	// Most of these settings are those of the whole machine.
+	for _, name := range []string{"fs", "kernel", "vm"} {
+		dir := inside("/proc/sys/" + name)
+		for _, flags := range []uintptr{unix.MS_BIND, unix.MS_BIND | unix.MS_REMOUNT | unix.MS_RDONLY} {
+			if err := mount(dir, dir, "", flags, ""); err != nil {
+				return err
+			}
+		}
+	}
 	return nil
 }
 

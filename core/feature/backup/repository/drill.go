@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -110,9 +111,25 @@ func (r *runner) drill(ctx context.Context, job *core.BackupJob) (err error) {
 		report = r.Drills.Run(ctx, request)
 	}
 
+	if job.Action == core.BackupDrill && len(job.Drill.Services) == 0 && report.Failure == "" {
+		addNewerServices(r.State.View(), &report)
+	}
+
 	job.Backup, job.Report = report.Backup, &report
 	job.Result, err = drill.Verdict(job.Drill.Services, &report)
 	return err
+}
+
+// addNewerServices names the services of the cluster that the backup does not have.
+func addNewerServices(r state.Reader, report *core.DrillReport) {
+	byName := func(s core.ServiceDrill, name string) int { return strings.Compare(s.Service, name) }
+	for name := range state.Services.All(r) {
+		if i, isThere := slices.BinarySearchFunc(report.Services, name, byName); !isThere {
+			report.Services = slices.Insert(report.Services, i, core.ServiceDrill{
+				Service: name, Outcome: core.DrillUntested, Failure: &core.Failure{Message: "it is not in the backup"},
+			})
+		}
+	}
 }
 
 // beginScheduledDrill begins the drill that follows a backup, if its schedule has one.
