@@ -89,7 +89,7 @@ func TestRehearsalOfAGuardedEnvironment(t *testing.T) {
 	s.Must("rollback", "-yes", "-environment", "shop")
 
 	change := "apply -rehearse -upload -var artifact=" + harness.Built.Hello + " " + declare("third", guards)
-	s.expect(0, change, "the change works", "a rollback works", "not checked: api and web")
+	s.expect(0, change, "the change works", "a rollback works", "not checked: api, web")
 
 	s.Must("apply", "-yes", declare("fourth", `bake = "0s"`))
 	s.expect(1, change, "it has revision 1 of web, and production has 3", "instar backup create")

@@ -163,7 +163,7 @@ func (r *run) follow(
 func inspectRollouts(v *state.View, ids []string) (doing []string, failed []core.ServiceDrill) {
 	for _, id := range ids {
 		switch rollout, _ := state.Rollouts.Get(v, id); {
-		case rollout.Failure != nil || rollout.Phase > core.RolloutSucceeded:
+		case rollout.AbortAsked != "" || rollout.Phase > core.RolloutSucceeded:
 			failed = append(failed, core.ServiceDrill{
 				Service: rollout.Service, Revision: rollout.To, Outcome: core.DrillFailed,
 				Failure: cmp.Or(rollout.Failure, &core.Failure{Message: "its rollout is " + rollout.Phase.String()}),
