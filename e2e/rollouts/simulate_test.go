@@ -8,17 +8,29 @@ import (
 	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/e2e/simulate"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // TestHistoriesOfTheRandomOperator replays what `make simulate` has found. A seed would mean other commands after each
 // new operation.
 func TestHistoriesOfTheRandomOperator(t *testing.T) {
 	t.Parallel()
+	replayHistories(t, "simulate/testdata/*.txtar")
+}
+
+func TestBadDaysOfTheRandomOperator(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	need.Program(t, "restic")
+	replayHistories(t, "simulate/testdata/bad-days/*.txtar")
+}
+
+func replayHistories(t *testing.T, pattern string) {
 	need.Root(t)
 	witness := t.TempDir()
 	harness.FailOn(t,
 		node.BuildPackage(t.Context(), harness.Built.Repository, "./e2e/simulate/witness", witness+"/witness"))
-	files, err := filepath.Glob("simulate/testdata/*.txtar")
+	files, err := filepath.Glob(pattern)
 	if len(files) == 0 {
 		t.Fatal("no histories: ", err)
 	}

@@ -18,7 +18,8 @@ var unused = map[string]string{
 	"it needs an identity provider":        "sign-in",
 	"it needs a Git server that the nodes reach": "delete-source put-source pause-source plan-source resume-source " +
 		"sync-source source-webhook",
-	"it needs a terminal": "open-session session-input",
+	"it needs a container engine": "describe-images",
+	"it needs a terminal":         "open-session session-input open-exec exec-input",
 	"a history is over before a schedule matters": "delete-backup-schedule put-backup-schedule delete-schedule " +
 		"put-schedule pause-task resume-task",
 	"it needs a job that runs long enough": "cancel-backup-job cancel-task-run",
@@ -29,7 +30,7 @@ var unused = map[string]string{
 		"create-join-token revoke-join-token create-token revoke-token",
 	"a history cannot keep a printed key in a file": "set-recovery-key adopt-secret-keys",
 	"the judge has no promise for it": "delete-policy except-policy revoke-exception remove-secret remove-volume " +
-		"rename-volume set-service-maintenance",
+		"rename-volume set-service-maintenance delete-services",
 }
 
 func TestEveryOperationIsUsedOrListed(t *testing.T) {
