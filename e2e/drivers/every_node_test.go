@@ -56,7 +56,7 @@ func TestEveryNodeFollowsTheCluster(t *testing.T) {
 }`, program, seconds))
 	}
 	declare("/bin/sleep", "3600")
-	l.run(0, "apply -yes watch.hcl")
+	l.run(0, "apply -yes -timeout 2m watch.hcl")
 	first := l.awaitWatchers(1, "n1", "n2", "n3")
 	l.write("exported.hcl", l.run(0, "export watch", "every_node"))
 	l.run(0, "apply -yes exported.hcl", "othing to change")
@@ -70,7 +70,7 @@ func TestEveryNodeFollowsTheCluster(t *testing.T) {
 	l.awaitWatchers(1, "n1", "n2", "n3", "n4")
 	l.run(0, "node drain n4 -wait")
 	l.awaitWatchers(1, "n1", "n2", "n3")
-	l.run(0, "node undrain n4")
+	l.run(0, "node drain -undo n4")
 	l.awaitWatchers(1, "n1", "n2", "n3", "n4")
 
 	file := filepath.Join(dir, "n4.hcl")
@@ -86,14 +86,14 @@ func TestEveryNodeFollowsTheCluster(t *testing.T) {
 
 	harness.FailOn(t, l.Nodes[2].Kill())
 	declare("/bin/sleep", "3601")
-	l.run(0, "apply -yes watch.hcl")
+	l.run(0, "apply -yes -timeout 2m watch.hcl")
 	l.awaitWatchers(2, "n1", "n2")
 	l.awaitOutput("status", "2/2")
 	harness.FailOn(t, l.Nodes[2].Start(t.Context()))
 	good := l.awaitWatchers(2, "n1", "n2", "n3")
 
 	declare("/no/such/program", "1")
-	l.run(1, "apply -yes watch.hcl")
+	l.run(1, "apply -yes -timeout 2m watch.hcl")
 	if now := l.awaitWatchers(2, "n1", "n2", "n3"); now["n2"] != good["n2"] || now["n3"] != good["n3"] {
 		t.Errorf("a broken revision has gone beyond the first node: %v, then %v", good, now)
 	}
@@ -122,7 +122,6 @@ func TestEveryNodeRollsWithPublishedPort(t *testing.T) {
   artifact { source = %q }
   compute "docker" {
     publish         = ["9100:9100"]
-    privileged      = true
     host_namespaces = ["pid"]
   }
   rollout { bake = "0s" }
@@ -133,7 +132,7 @@ func TestEveryNodeRollsWithPublishedPort(t *testing.T) {
 	l.run(1, "plan watch.hcl", "allowed_privileged (node n2)")
 	for _, version := range []string{"1", "2"} {
 		declare("watch", version)
-		l.run(0, "apply -yes watch.hcl")
+		l.run(0, "apply -yes -timeout 2m watch.hcl")
 		for _, e := range engines {
 			l.awaitVersions(version, e)
 		}

@@ -3,6 +3,7 @@ package docker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"strings"
 
@@ -221,6 +222,9 @@ func (t *target) start(ctx context.Context, id string, p plan) error {
 				_, err := api.ContainerStart(ctx, id, client.ContainerStartOptions{})
 				return err
 			})
+		if p.cfg.Privileged && strings.Contains(fmt.Sprint(err), "apply caps") {
+			return sdk.InvalidConfig("privileged", "the engine lacks capabilities itself, as in a container: %v", err)
+		}
 		if n == maxMisreads || err == nil || !strings.Contains(err.Error(), misread) {
 			return explainStart(err, p.cfg.Networks)
 		}

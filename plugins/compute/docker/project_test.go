@@ -17,6 +17,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/instarhq/instar/e2e/soak"
+	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -201,5 +202,25 @@ func TestNewVolumeIsReadable(t *testing.T) {
 
 	if got := r.exec(spec.ID, "ls", "-ld", "/absent"); !strings.HasPrefix(got, "drwxr-xr-x") {
 		t.Errorf("the volume is %s", got)
+	}
+}
+
+// Docker 20.10 cannot start a privileged container if it lacks a capability itself. Then the rollout must fail at once.
+func TestPrivilegedContainer(t *testing.T) {
+	soak.Only(t)
+	needEngine(t)
+	for _, e := range []*dockertest.Engine{engine, startNewest(t)} {
+		r := newRig(t, e, `, "allowed_privileged": ["web"]`)
+		spec := r.spec(waitsWith(`"privileged": true`))
+		_, err := r.driver.Create(t.Context(), spec)
+		if e == engine && strings.HasPrefix(fmt.Sprint(err), "privileged: the engine lacks") {
+			t.Log(err)
+			continue
+		}
+		r.succeed(err)
+
+		if got := r.exec(spec.ID, "sh", "-c", "busybox mount -t tmpfs none /tmp && echo mounted"); got != "mounted" {
+			t.Errorf("the container cannot mount: %s", got)
+		}
 	}
 }
