@@ -24,5 +24,5 @@ func (d *Daemon) startOutput(context.Context) error {
 
 // output returns the output of this node's instances.
 func (d *Daemon) output() *output.Source {
-	return &output.Source{Node: d.cfg.Node, State: d.state, Host: d.host, Archive: d.archive}
+	return &output.Source{Node: d.cfg.Node, State: d.state, Host: d.host, Archive: d.archive, Leader: d.store.Leader}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// The run of a command in a serving instance is stored before the command starts. The node of the instance stores its
+// The run of a command in a serving instance is stored before the command starts. The node of the instance reports its
 // start and its result. The loop only ends a run that will get no result.
 
 // connectPatience is how long such a run waits for its client.

@@ -11,7 +11,6 @@ import (
 	"github.com/instarhq/instar/core/platform/driverhost"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
-	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 // recordPatience is how long a node tries to read or write the run of a command.
@@ -75,7 +74,7 @@ func (s *Source) execHere(
 	if !ok {
 		return core.Errorf(core.CodeUnsupported, "the driver %s runs no commands in instances", inst.Driver)
 	}
-	if err := s.recordStart(ctx, run.ID()); err != nil {
+	if err := s.reportExec(ctx, run.ID(), nil); err != nil {
 		return err
 	}
 
@@ -90,7 +89,7 @@ func (s *Source) execHere(
 	// The check and the record do not depend on the client.
 	ctx = context.WithoutCancel(ctx)
 	warnings := checkDrift(ctx, driver, inst.ID)
-	if err := s.recordResult(ctx, run.ID(), resultOf(code, err, warnings)); err != nil {
+	if err := s.reportExec(ctx, run.ID(), new(resultOf(code, err, warnings))); err != nil {
 		warnings = append(warnings, fmt.Sprintf("the audit log has the command, but not its result: %v", err))
 	}
 	if err != nil {
@@ -146,49 +145,4 @@ func resultOf(code int, failure error, warnings []string) core.TaskResult {
 	}
 	result.Message = strings.Join(append([]string{result.Message}, warnings...), "; ")
 	return result
-}
-
-// recordStart succeeds once for each run, so no command starts twice or without a record.
-func (s *Source) recordStart(ctx context.Context, id string) error {
-	_, err := s.State.Update(ctx, core.VerbTaskBegin.By("agent:"+s.Node, id), func(tx *state.Tx) error {
-		run, _ := state.TaskRuns.Get(tx, id)
-		if run.State != core.TaskWaiting || run.Cancel != "" {
-			return core.Errorf(core.CodeInvalid, "%s has started or ended already", id)
-		}
-
-		attempt := *run.Attempt()
-		attempt.Running = time.Now().UTC().Round(0)
-		run.State, run.Attempts = core.TaskRunning, []core.TaskAttempt{attempt}
-		state.TaskRuns.Put(tx, id, run)
-		return nil
-	})
-	return err
-}
-
-var resultVerbs = map[core.TaskRunState]core.Verb{
-	core.TaskSucceeded:   core.VerbTaskSucceed,
-	core.TaskFailed:      core.VerbTaskFailed,
-	core.TaskInterrupted: core.VerbTaskInterrupted,
-}
-
-// recordResult ends a run, unless the leader has done that. It outlasts an election.
-func (s *Source) recordResult(ctx context.Context, id string, result core.TaskResult) error {
-	ctx, cancel := context.WithTimeout(ctx, recordPatience)
-	defer cancel()
-	meta := resultVerbs[result.State].By("agent:"+s.Node, id+": "+result.Message)
-
-	for {
-		_, err := s.State.Update(ctx, meta, func(tx *state.Tx) error {
-			if run, _ := state.TaskRuns.Get(tx, id); run.State == core.TaskRunning {
-				attempt := *run.Attempt()
-				attempt.Ended, attempt.Result = time.Now().UTC().Round(0), &result
-				run.State, run.Ended, run.Attempts = result.State, attempt.Ended, []core.TaskAttempt{attempt}
-				state.TaskRuns.Put(tx, id, run)
-			}
-			return nil
-		})
-		if !core.Retryable(err) || retry.Pause(ctx, time.Second) != nil {
-			return err
-		}
-	}
 }

@@ -16,7 +16,7 @@ import (
 const execPath = "/instances/exec"
 
 // serveExec takes the command from the log, not from the request, and only from the node that the log names.
-func serveExec(w http.ResponseWriter, r *http.Request, own *Source) {
+func (s *Source) serveExec(w http.ResponseWriter, r *http.Request) {
 	answer := http.NewResponseController(w)
 	if err := answer.EnableFullDuplex(); err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
@@ -26,7 +26,7 @@ func serveExec(w http.ResponseWriter, r *http.Request, own *Source) {
 
 	lookup, stop := context.WithTimeout(r.Context(), recordPatience)
 	defer stop()
-	run, err := own.awaitRun(lookup, r.URL.Query().Get("run"), func(run *core.TaskRun) bool { return run.Exec != nil })
+	run, err := s.awaitRun(lookup, r.URL.Query().Get("run"), func(run *core.TaskRun) bool { return run.Exec != nil })
 	if peer, _ := mesh.PeerOf(r.Context()); err != nil || run.Attempt().Node != peer.Node {
 		http.Error(w, "the log has no such command from this node", http.StatusForbidden)
 		return
@@ -58,7 +58,7 @@ func serveExec(w http.ResponseWriter, r *http.Request, own *Source) {
 		return answer.Flush()
 	}
 	_ = answer.Flush() // a silent command must not look like a silent node
-	if err := own.Exec(ctx, &run, in, send); err != nil {
+	if err := s.Exec(ctx, &run, in, send); err != nil {
 		_ = send(core.ExecOutput{Error: err.Error()}) // fails only if the other member has disconnected
 	}
 

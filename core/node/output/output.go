@@ -27,7 +27,8 @@ type Source struct {
 	State   *state.State
 	Host    *driverhost.Host
 	Archive *archive.Archive
-	Mesh    *mesh.Mesh // nil: only this node's instances
+	Mesh    *mesh.Mesh    // nil: only this node's instances
+	Leader  func() string // its name; empty: not known
 }
 
 // Logs implements deployapi.Output.
@@ -68,7 +69,8 @@ type end struct {
 func (s *Source) Serve() {
 	own := &Source{Node: s.Node, State: s.State, Host: s.Host}
 	s.Mesh.HandleFunc("POST "+terminalPath, func(w http.ResponseWriter, r *http.Request) { speak(w, r, own) })
-	s.Mesh.HandleFunc("POST "+execPath, func(w http.ResponseWriter, r *http.Request) { serveExec(w, r, own) })
+	s.Mesh.HandleFunc("POST "+execPath, s.serveExec)
+	s.Mesh.HandleFunc("POST "+execReportPath, s.serveExecReport)
 	s.Mesh.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) { send(w, r, own) })
 	s.Mesh.HandleFunc("GET "+endedPath, s.sendEnded)
 	s.Mesh.HandleFunc("POST "+searchPath, s.sendSearch)
