@@ -254,6 +254,14 @@ func (g *guests) loseSite(home int) {
 	}, func(string) {})
 	fresh.Must("backup", "restore", "-all", "-yes", "-repository", repository, "-password-file", password)
 	g.At = home
+
+	waittest.For(g.T, "the route listens", func() error {
+		conn, err := g.Dial(g.Ctx, "tcp", g.Hosts.Address(home+1)+":8080")
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	})
 }
 
 // A Debian disk is uploaded to a cluster in which only a worker has libvirt.
