@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/distribution/reference v0.6.0
-	github.com/instarhq/instar/sdk v0.0.0-20261230085124-46f98a0f8427
+	github.com/instarhq/instar/sdk v0.0.0-20261230120607-5071f58b4698
 	github.com/zclconf/go-cty v1.20.0
 	k8s.io/apimachinery v0.37.1
 	oras.land/oras-go/v2 v2.7.1
