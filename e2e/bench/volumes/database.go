@@ -51,6 +51,7 @@ type database struct {
 	port    int    // of the route
 	volume  string // the current attributes of the volume
 	cluster *node.Cluster
+	files   int // beside the database
 	mounts  []string
 	hosts   *lab.Lab // nil: the nodes are on the loopback interface
 	entry   int      // the node whose proxy the clients use
@@ -116,7 +117,7 @@ func (db *database) mountNew(ctx context.Context, images, at string) error {
 		return err
 	}
 	defer func() { _ = os.Remove(image.Name()) }()
-	if err := errors.Join(image.Truncate(12<<30), image.Close(), os.MkdirAll(at, 0o711)); err != nil {
+	if err := errors.Join(image.Truncate(40<<30), image.Close(), os.MkdirAll(at, 0o711)); err != nil {
 		return err
 	}
 	if err := runProgram(ctx, "mkfs."+db.system, "-q", image.Name()); err != nil {

@@ -12,16 +12,17 @@ import (
 	"sync"
 	"time"
 
+	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/e2e/bench/report"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 const withCopies = "copies = 2\nfailover = \"auto\""
 
-// The targets of a failover. The last two are for btrfs.
+// The targets of a failover.
 const (
 	maxOutage     = 45 * time.Second
-	maxLost       = 15 * time.Second
+	maxLost       = 15 * time.Second // on btrfs
 	minThroughput = 0.8
 )
 
@@ -265,7 +266,8 @@ func (f *failover) judge(system string) (err error) {
 	if system == "btrfs" {
 		worst := max(f.lost, f.oldest)
 		check(worst > maxLost, "up to %s of writes can be lost; the target is %s", worst, maxLost)
-		check(f.ratio() < minThroughput, "copies leave %.2f of the throughput; the target is %.1f", f.ratio(), minThroughput)
 	}
+	check(f.oldest > core.DefaultMaxLoss, "the copy was %s old, which is more than max_loss", f.oldest)
+	check(f.ratio() < minThroughput, "copies leave %.2f of the throughput; the target is %.1f", f.ratio(), minThroughput)
 	return err
 }

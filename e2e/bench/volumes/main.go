@@ -10,7 +10,8 @@
 // Then it kills all processes of the database's host under load, and measures the lost writes and the time until the
 // next commit. The survivor must have the writes without a gap, and pass pg_amcheck.
 //
-// A third part compares the adoption of a directory with `cp -a` and a sync. It runs alone with -systems= -copies=.
+// A third part compares the adoption of a directory with `cp -a` and a sync.
+// A fourth part measures what many unchanged files add to the cost of a copy.
 package main
 
 import (
@@ -27,9 +28,11 @@ import (
 	"github.com/instarhq/instar/e2e/bench/report"
 )
 
-// targets has the longest wait for a snapshot by freeze on each file system.
-var targets = map[string]time.Duration{
-	"btrfs": 250 * time.Millisecond, "xfs": 250 * time.Millisecond, "ext4": 2 * time.Second,
+// targets has the longest wait for an operation on each file system.
+var targets = map[string]map[string]time.Duration{
+	"btrfs": {"freeze": 250 * time.Millisecond, "move": 3 * time.Second},
+	"xfs":   {"freeze": 250 * time.Millisecond, "move": 6 * time.Second},
+	"ext4":  {"freeze": 2 * time.Second, "move": 6 * time.Second},
 }
 
 const (
@@ -44,6 +47,7 @@ const (
 type options struct {
 	systems string
 	copies  string
+	files   string
 	load    time.Duration
 	scale   int
 	rounds  int
@@ -57,6 +61,7 @@ func main() {
 	var o options
 	flag.StringVar(&o.systems, "systems", "ext4,btrfs,xfs", "the file systems; the memory is compared on the first")
 	flag.StringVar(&o.copies, "copies", "btrfs,ext4", "the file systems for copies and a failover")
+	flag.StringVar(&o.files, "files", "100000,1000000", "the numbers of unchanged files beside a small database")
 	flag.DurationVar(&o.load, "load", 30*time.Second, "the length of each measurement of the throughput")
 	flag.IntVar(&o.scale, "scale", 68, "the size of the database, in units of 15 MiB")
 	flag.IntVar(&o.rounds, "rounds", 4, "snapshots of each kind, and turns with and without copies; the medians count")
@@ -65,7 +70,7 @@ func main() {
 	flag.StringVar(&o.images, "images", "/var/tmp", "a folder on a disk for the loop files")
 	flag.BoolVar(&o.adopt, "adopt", true, "also compare an adoption with cp -a, in the folder of -images")
 	limit := flag.Duration("limit", runLimit, "fail after this time")
-	report.ParseFlags("-scale 2 -rounds 1 -load 4s -copies btrfs")
+	report.ParseFlags("-scale 2 -rounds 1 -load 4s -copies btrfs -files 3000")
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	ctx, cancel := context.WithTimeoutCause(ctx, *limit, fmt.Errorf("not finished after %s: raise -limit", *limit))
@@ -87,6 +92,10 @@ func run(ctx context.Context, o options) error {
 		rows, failures = adopted, append(failures, err)
 	}
 	isComma := func(r rune) bool { return r == ',' }
+	if o.files != "" {
+		found, err := measureFiles(ctx, strings.Split("0,"+o.files, ","), o)
+		rows, failures = append(rows, found...), append(failures, err)
+	}
 	for _, system := range strings.FieldsFunc(o.copies, isComma) {
 		f, err := measureFailover(ctx, system, o)
 		if err != nil {
@@ -99,7 +108,7 @@ func run(ctx context.Context, o options) error {
 	for i, system := range systems {
 		deadline, _ := ctx.Deadline()
 		share := time.Until(deadline) / time.Duration(len(systems)-i)
-		r, err := measure(ctx, system, o, i == 0, time.Now().Add(share-spareTime))
+		r, err := measure(ctx, system, o, i == 0 && o.rounds > 0, time.Now().Add(share-spareTime))
 		if err != nil {
 			failures = append(failures, fmt.Errorf("%s: %w", system, errors.Join(err, context.Cause(ctx))))
 			break
@@ -207,9 +216,11 @@ func (r result) rows(system string) (rows []report.Row) {
 
 // judge returns an error for each missed target.
 func (r result) judge(system string) (err error) {
-	wait := report.Median(r.waits["freeze"])
-	if target, exists := targets[system]; exists && wait >= target.Seconds() {
-		err = fmt.Errorf("%s: clients wait %.3f s for a snapshot; the target is under %s", system, wait, target)
+	for operation, target := range targets[system] {
+		if waits := r.waits[operation]; waits != nil && report.Median(waits) >= target.Seconds() {
+			err = errors.Join(err, fmt.Errorf("%s: clients wait %.3f s for a %s; the target is under %s",
+				system, report.Median(waits), operation, target))
+		}
 	}
 	if r.small > 0 && r.large > r.small+maxGrowth {
 		err = errors.Join(err, fmt.Errorf("%s: instard needs %.0f MiB for the large volume, and %.0f MiB for the small one",
