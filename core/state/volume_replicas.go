@@ -20,6 +20,7 @@ type Replicated struct {
 	// Replication has the strictest settings of the group. The failover is automatic only if all owners of volumes
 	// declare that, because it can stop their instances.
 	core.Replication
+	HasCopyEvery bool // a volume declares it
 }
 
 // IsAuto reports whether the instances of the group are guarded, and the leader fails over by itself.
@@ -51,6 +52,7 @@ var derivedReplicated = Derive(func(r Reader) map[string]Replicated {
 func (g *Replicated) add(r Reader, service string) {
 	spec := ServingSpec(r, service)
 	for _, v := range spec.Volumes {
+		g.HasCopyEvery = g.HasCopyEvery || v.CopyEvery != 0
 		vol, _ := Volumes.Get(r, v.ID(service))
 		name := core.VolumeName{Service: vol.Service, Name: vol.Name, Number: vol.Number}
 		if v.Source == "" && vol.Exists() && vol.Node == g.Node && !slices.Contains(g.Volumes, name) {

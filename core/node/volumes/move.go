@@ -19,8 +19,8 @@ import (
 const (
 	// progressEvery is the interval of the reports of a move. Each is a record of the log.
 	progressEvery = 5 * time.Second
-	// longCopy is the duration of a first copy after which a second one follows, so that less is left for the pause.
-	longCopy = 30 * time.Second
+	// shortTransfer is the duration of a pass that leaves little enough for the pause.
+	shortTransfer = 2 * time.Second
 )
 
 // Copier fetches the data of volumes from other nodes.
@@ -66,8 +66,8 @@ func (n *Node) moveStep(dir volumedir.Dir, m *core.VolumeMove) volumeStep {
 			}
 			began := time.Now()
 			err = n.copyAhead(ctx, dir, m, total)
-			if err == nil && time.Since(began) > longCopy {
-				err = n.pullVolumes(ctx, dir, m, func(int64) {})
+			if err == nil {
+				err = converge(time.Since(began), func() error { return n.pullVolumes(ctx, dir, m, func(int64) {}) })
 			}
 			return core.VolumeStatus{State: core.VolumeReady, Progress: &core.VolumeProgress{Copied: total, Total: total}}, err
 		}
@@ -79,8 +79,22 @@ func (n *Node) moveStep(dir volumedir.Dir, m *core.VolumeMove) volumeStep {
 	return nil
 }
 
+// converge repeats a pass while that makes the next one shorter. last is the duration of the one before.
+func converge(last time.Duration, pass func() error) error {
+	for before := 2 * last; last > shortTransfer && last < before*9/10; {
+		began := time.Now()
+		if err := pass(); err != nil {
+			return err
+		}
+		before, last = last, time.Since(began)
+	}
+	return nil
+}
+
 func sourceOf(m *core.VolumeMove, v core.VolumeName) volumecopy.Source {
-	return volumecopy.Source{Node: m.From, Service: v.Service, Volume: v.Name, Job: m.Name}
+	return volumecopy.Source{
+		Node: m.From, Service: v.Service, Volume: v.Name, Job: m.Name, IsAhead: m.State == core.VolumeWaiting,
+	}
 }
 
 // prepareMove returns the size of the data, or an error if this node has no room for it.
@@ -212,7 +226,12 @@ func (n *Node) replicaStep(replica *core.VolumeReplica, m *core.VolumeMove) volu
 	switch m.State {
 	case core.VolumeWaiting:
 		return func(ctx context.Context) (core.VolumeStatus, error) {
-			return core.VolumeStatus{State: core.VolumeReady}, replicas.CatchUp(ctx, replica)
+			began := time.Now()
+			err := replicas.CatchUp(ctx, replica)
+			if err == nil {
+				err = converge(time.Since(began), func() error { return replicas.CatchUp(ctx, replica) })
+			}
+			return core.VolumeStatus{State: core.VolumeReady}, err
 		}
 	case core.VolumeSending:
 		return func(ctx context.Context) (core.VolumeStatus, error) {

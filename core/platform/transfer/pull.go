@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"net"
 	"os"
 	"os/exec"
@@ -32,6 +33,14 @@ func Pull(ctx context.Context, dial func(context.Context) (net.Conn, error), to 
 	return (&puller{dial: dial, progress: progress}).run(ctx, to, since)
 }
 
+// PullAhead is Pull for a source that programs write to. It does not copy a large file twice to follow them, so the
+// copy may not be exact even if they rest.
+func PullAhead(ctx context.Context, dial func(context.Context) (net.Conn, error), to string, since volumedir.Mark,
+	progress func(bytes int64),
+) (volumedir.Mark, error) {
+	return (&puller{dial: dial, progress: progress, isAhead: true}).run(ctx, to, since)
+}
+
 // PullBlocks is Pull for transfers that are repeated all the time. Of a changed file it receives only the blocks that
 // differ, which saves bandwidth and costs processor time.
 func PullBlocks(ctx context.Context, dial func(context.Context) (net.Conn, error), to string, since volumedir.Mark,
@@ -53,7 +62,7 @@ type puller struct {
 	received int64
 	target   *os.File // locked
 
-	onlyBlocks bool
+	onlyBlocks, isAhead bool
 }
 
 func (p *puller) pull(ctx context.Context, to string, since volumedir.Mark) (next volumedir.Mark, err error) {
@@ -95,7 +104,11 @@ func (p *puller) copyOnce(ctx context.Context, since volumedir.Mark) (volumedir.
 	if isPartial(incomplete) {
 		next = since // the next Pull must list the files again that this one could not copy
 	}
-	err = p.runRsync(ctx, nil, "--delete", "--whole-file", "--sparse")
+	options := []string{"--delete", "--whole-file", "--sparse"}
+	if p.isAhead {
+		options = append(options, fmt.Sprint("--max-size=", largeFile))
+	}
+	err = p.runRsync(ctx, nil, options...)
 	switch {
 	case isIncomplete(err):
 		incomplete = err
@@ -123,8 +136,12 @@ func (p *puller) copyChanged(ctx context.Context, since volumedir.Mark) (volumed
 	}
 	defer dense.close()
 	defer sparse.close()
-	dir := p.target.Name()
+	dir, large := p.target.Name(), map[string]uint64{}
 	last, err := p.ask(ctx, append([]byte{askChanges}, request...), func(a answer) error {
+		if a.Inode != 0 {
+			large[string(a.Path)] = a.Inode
+			return nil
+		}
 		if a.Dense {
 			return dense.add(dir, a.Path)
 		}
@@ -133,6 +150,21 @@ func (p *puller) copyChanged(ctx context.Context, since volumedir.Mark) (volumed
 	if err != nil {
 		return since, err
 	}
+
+	last.Mark.Paths = map[uint64]string{}
+	if !p.onlyBlocks { // the source of those transfers is a mirror, which never renames
+		maps.Copy(last.Mark.Paths, since.Paths)
+	}
+	others, err := p.copyLarge(ctx, large, last.Mark.Paths)
+	if err != nil {
+		return since, err
+	}
+	for _, path := range others {
+		if err := dense.add(dir, []byte(path)); err != nil {
+			return since, err
+		}
+	}
+
 	var incomplete error
 	for _, list := range []*fileList{dense, sparse} {
 		switch err := p.copyList(ctx, list); {

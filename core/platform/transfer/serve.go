@@ -21,6 +21,11 @@ const maxMark = 256 << 20
 // confines the peer to dir. Otherwise rsync refuses ".." and the options that follow links, but a peer that names a
 // path through a link in dir can read what this user can.
 func Serve(ctx context.Context, conn net.Conn, dir string) error {
+	return ServeMirror(ctx, conn, dir, volumedir.Journal{})
+}
+
+// ServeMirror is Serve for a mirror between two rounds, and also answers PullJournal.
+func ServeMirror(ctx context.Context, conn net.Conn, dir string, journal volumedir.Journal) error {
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	var request [1]byte
@@ -29,8 +34,12 @@ func Serve(ctx context.Context, conn net.Conn, dir string) error {
 	case err != nil:
 	case request[0] == askRsync:
 		err = serveRsync(ctx, conn, dir)
+	case request[0] == askBlocks:
+		err = serveBlocks(conn, dir)
+	case request[0] == askJournal:
+		err = serveJournal(conn, dir, journal)
 	default:
-		err = serveAnswers(ctx, conn, dir, request[0])
+		err = serveAnswers(ctx, conn, dir, journal.State(), request[0])
 	}
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -38,13 +47,14 @@ func Serve(ctx context.Context, conn net.Conn, dir string) error {
 	return err
 }
 
-func serveAnswers(ctx context.Context, conn net.Conn, dir string, request byte) (err error) {
+func serveAnswers(ctx context.Context, conn net.Conn, dir, state string, request byte) (err error) {
 	buffer := bufio.NewWriter(conn)
 	out := json.NewEncoder(buffer)
 	var last answer
 	switch request {
 	case askChanges:
 		last.Mark, err = sendChanges(ctx, conn, out, dir)
+		last.Mark.State = state
 	case askFingerprint:
 		last.Fingerprint, err = volumedir.Fingerprint(ctx, dir)
 	default:
@@ -70,7 +80,7 @@ func sendChanges(ctx context.Context, in io.Reader, out *json.Encoder, dir strin
 	buffer := make([]byte, 32<<10)
 	return volumedir.ListChanges(ctx, dir, since, func(path string) error {
 		if isDense(root, path) {
-			return out.Encode(answer{Path: []byte(path), Dense: true})
+			return out.Encode(answer{Path: []byte(path), Dense: true, Inode: inodeIfLarge(root, path)})
 		}
 		return out.Encode(answer{Path: []byte(path), Zeros: findFinalZeros(root, path, buffer)})
 	})

@@ -3,8 +3,10 @@
 //
 // A connection begins with one byte that says what the target asks for:
 //
+//	b  the blocks that differ in some files (blocks.go); since level 11
 //	c  the files that have changed since a mark: a volumedir.Mark in JSON follows, and the source sends answers
 //	f  the fingerprint of the directory, in one answer
+//	j  the changes that the journal of a mirror has (journal.go); since level 11
 //	r  rsync: the rest is the protocol of its daemon
 //
 // rsync compares sizes and mtimes, which miss some writes. So Pull first copies the files whose ctime has changed, and
@@ -30,6 +32,8 @@ import (
 )
 
 const (
+	askBlocks      = 'b'
+	askJournal     = 'j'
 	askChanges     = 'c'
 	askFingerprint = 'f'
 	askRsync       = 'r'
@@ -40,6 +44,7 @@ type answer struct {
 	Path        []byte         `json:"path,omitempty"`  // of a changed file; need not be UTF-8
 	Dense       bool           `json:"dense,omitempty"` // that file has no holes
 	Zeros       int64          `json:"zeros,omitempty"` // otherwise: the offset from which it has only zeros
+	Inode       uint64         `json:"inode,omitempty"` // of a large file, which the source can send in blocks
 	Mark        volumedir.Mark `json:"mark,omitzero"`
 	Fingerprint uint64         `json:"fingerprint,omitempty"`
 	Error       string         `json:"error,omitempty"`

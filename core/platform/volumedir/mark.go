@@ -25,6 +25,9 @@ type Mark struct {
 	Device uint64    `json:"device,omitempty"` // the mark says nothing about other file systems
 	// Directories has the sorted directoryID of each directory. Only ListChanges sets and reads it.
 	Directories []uint64 `json:"directories,omitempty"`
+	// State is that of the Journal of a mirror, and Paths has the names of large files by inode. Both are for transfers.
+	State string            `json:"state,omitempty"`
+	Paths map[uint64]string `json:"-"`
 }
 
 const (

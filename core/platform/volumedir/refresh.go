@@ -93,6 +93,13 @@ type refresher struct {
 	known, seen []uint64 // the directories of the previous pass, and of this one
 	blocks      blockWriter
 
+	// for a Mirror, which knows its directories itself:
+	mirror  *Mirror
+	journal *Journal
+	only    named
+	visited map[string]uint64 // becomes Mirror.sources
+	grown   int64             // bytes, unless only is nil
+
 	// for the current volume:
 	links map[inode]string // copies of files with several hard links
 	taken map[inode]bool   // copies with several hard links that belong to a file of the source
@@ -108,6 +115,7 @@ func (r *refresher) refreshTree(ctx context.Context, from, to string) error {
 
 	root, err := openTree(from)
 	if errors.Is(err, fs.ErrNotExist) && !isPresent(from) { // no instance has created it yet, or the machine is new
+		r.journal.forget()
 		return errors.Join(durable.RemoveTree(to), os.Mkdir(to, 0o700))
 	}
 	if err != nil {
@@ -115,16 +123,16 @@ func (r *refresher) refreshTree(ctx context.Context, from, to string) error {
 	}
 	defer func() { _ = root.dir.Close() }() // only read
 	r.links, r.taken = map[inode]string{}, map[inode]bool{}
-	return r.refreshEntry(ctx, root, to, Mark{})
+	return r.refreshEntry(ctx, root, to, Mark{}, r.only)
 }
 
 // refreshEntry updates the copy of an entry of any type. since is the mark that is valid in the entry's directory.
-func (r *refresher) refreshEntry(ctx context.Context, from entry, to string, since Mark) error {
+func (r *refresher) refreshEntry(ctx context.Context, from entry, to string, since Mark, only named) error {
 	stat, err := from.stat()
 	if err == nil {
 		switch fileType(stat) {
 		case unix.S_IFDIR:
-			err = r.refreshDirectory(ctx, from, to, stat)
+			err = r.refreshDirectory(ctx, from, to, stat, only)
 		case unix.S_IFREG:
 			err = r.refreshFile(ctx, from, to, stat, since)
 		case unix.S_IFSOCK:
@@ -134,9 +142,25 @@ func (r *refresher) refreshEntry(ctx context.Context, from entry, to string, sin
 		}
 	}
 	if errors.Is(err, errGone) {
-		return durable.RemoveTree(to)
+		return r.remove(from, to)
 	}
 	return err
+}
+
+// remove deletes the copy of an entry that is gone.
+func (r *refresher) remove(from entry, to string) error {
+	r.journal.note(from.path, true)
+	var stat syscall.Stat_t
+	if err := syscall.Lstat(to, &stat); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+
+	size := usedBytes(&stat)
+	if r.only != nil && fileType(&stat) == unix.S_IFDIR {
+		size, _ = diskUsage(to) // the next walk corrects it
+	}
+	r.grown -= size
+	return durable.RemoveTree(to)
 }
 
 // findCopy returns the existing copy of an entry, or nil. It deletes a copy of another type.
@@ -159,17 +183,14 @@ func isCurrent(copied, source *syscall.Stat_t, since Mark) bool {
 	return copied != nil && since.isAfter(source) && copied.Size == source.Size && copied.Mtim == source.Mtim
 }
 
-func (r *refresher) refreshDirectory(ctx context.Context, from entry, to string, stat *syscall.Stat_t) error {
+func (r *refresher) refreshDirectory(ctx context.Context, from entry, to string, stat *syscall.Stat_t, only named,
+) error {
 	dir, err := from.open(stat)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = dir.Close() }() // only read
-	id, since := directoryID(to, stat), Mark{}
-	r.seen = append(r.seen, id)
-	if hasDirectory(r.known, id) {
-		since = r.since
-	}
+
 	copied, err := findCopy(to, stat)
 	switch {
 	case err != nil:
@@ -178,23 +199,49 @@ func (r *refresher) refreshDirectory(ctx context.Context, from entry, to string,
 	case copied.Mode&0o700 != 0o700:
 		err = os.Chmod(to, 0o700)
 	}
-	if err == nil && copied != nil && !since.isAfter(stat) {
-		err = deleteExtra(ctx, from, dir, to)
-	}
 	if err != nil {
 		return err
 	}
-	err = forEachName(ctx, dir, func(name string) error {
-		return r.refreshEntry(ctx, from.child(dir, name), filepath.Join(to, name), since)
+
+	since := r.since
+	if !r.enter(dir, from, to, stat) || copied == nil {
+		since, only = Mark{}, nil
+	}
+	if !since.isAfter(stat) {
+		r.journal.note(from.path, copied == nil)
+		if copied != nil && only == nil { // else the deleted entries are named
+			if err := r.deleteExtra(ctx, from, dir, to); err != nil {
+				return err
+			}
+		}
+	}
+
+	err = forEachNamed(ctx, dir, only, func(name string) error {
+		return r.refreshEntry(ctx, from.child(dir, name), filepath.Join(to, name), since, only[name])
 	})
 	if err != nil {
 		return err
 	}
+
+	if r.mirror != nil {
+		r.visited[from.path] = stat.Ino
+	}
 	return replaceMetadata(to, stat, dir) // last, because new entries change the directory's times
 }
 
+// enter reports whether the copy of a directory has come from that directory, so that ctimes count in it.
+func (r *refresher) enter(dir *os.File, from entry, to string, stat *syscall.Stat_t) bool {
+	if r.mirror != nil {
+		return r.mirror.enter(dir, from.path, stat)
+	}
+
+	id := directoryID(to, stat)
+	r.seen = append(r.seen, id)
+	return hasDirectory(r.known, id)
+}
+
 // deleteExtra deletes the entries of a copied directory that its source does not have.
-func deleteExtra(ctx context.Context, from entry, source *os.File, to string) error {
+func (r *refresher) deleteExtra(ctx context.Context, from entry, source *os.File, to string) error {
 	copied, err := os.Open(to)
 	if err != nil {
 		return err
@@ -203,20 +250,36 @@ func deleteExtra(ctx context.Context, from entry, source *os.File, to string) er
 	return forEachName(ctx, copied, func(name string) error {
 		_, err := from.child(source, name).stat()
 		if errors.Is(err, errGone) {
-			return durable.RemoveTree(filepath.Join(to, name))
+			return r.remove(from.child(source, name), filepath.Join(to, name))
 		}
 		return err
 	})
 }
+
+// errLinked ends a pass over named entries: only a walk finds the other names of a file.
+var errLinked = errors.New("a file with several names has changed")
 
 func (r *refresher) refreshFile(ctx context.Context, from entry, to string, stat *syscall.Stat_t, since Mark) error {
 	copied, err := findCopy(to, stat)
 	if err != nil {
 		return err
 	}
+
+	since = r.mirror.markOf(from.path, since)
+	if isLinked := stat.Nlink > 1 || copied != nil && copied.Nlink > 1; isLinked {
+		if !isCurrent(copied, stat, since) || copied.Nlink > stat.Nlink {
+			r.journal.forget()
+			if r.only != nil {
+				return errLinked
+			}
+		} else if r.only != nil {
+			return nil
+		}
+	}
+
 	if first, linked := r.links[inode{stat.Dev, stat.Ino}]; linked && stat.Nlink > 1 {
 		r.sum.Files++
-		return replaceLink(first, to, copied)
+		return r.replaceLink(first, to, copied)
 	}
 	if copied != nil && copied.Nlink > 1 {
 		id := inode{copied.Dev, copied.Ino}
@@ -225,6 +288,7 @@ func (r *refresher) refreshFile(ctx context.Context, from entry, to string, stat
 				return err
 			}
 			copied = nil
+			r.journal.forget()
 		}
 		r.taken[id] = true
 	}
@@ -232,17 +296,22 @@ func (r *refresher) refreshFile(ctx context.Context, from entry, to string, stat
 		if err := r.writeFile(ctx, from, to, stat, copied != nil); err != nil {
 			return err
 		}
+		r.journal.note(from.path, copied == nil)
+		if r.only != nil && r.mirror.written != nil {
+			r.mirror.written[from.path] = r.mirror.since
+		}
+		r.grown += usedBytes(stat) - usedBytes(copied)
 	}
 	if stat.Nlink > 1 {
 		r.links[inode{stat.Dev, stat.Ino}] = to
 	}
 	r.sum.Files++
-	r.sum.Bytes += min(stat.Size, stat.Blocks*512)
+	r.sum.Bytes += usedBytes(stat)
 	return nil
 }
 
 // replaceLink makes to a hard link of first. copied describes to, if that exists.
-func replaceLink(first, to string, copied *syscall.Stat_t) error {
+func (r *refresher) replaceLink(first, to string, copied *syscall.Stat_t) error {
 	var stat syscall.Stat_t
 	if syscall.Lstat(first, &stat) != nil || fileType(&stat) != unix.S_IFREG {
 		return errGone // the directory listed that name twice, and it was replaced in between
@@ -255,6 +324,7 @@ func replaceLink(first, to string, copied *syscall.Stat_t) error {
 			return err
 		}
 	}
+	r.journal.forget()
 	return os.Link(first, to)
 }
 
@@ -291,6 +361,7 @@ func (r *refresher) refreshSpecial(from entry, to string, stat *syscall.Stat_t, 
 		return err
 	}
 	if !isCurrent(copied, stat, since) {
+		r.journal.note(from.path, true)
 		if err := os.RemoveAll(to); err != nil {
 			return err
 		}

@@ -118,7 +118,7 @@ func (j *captureJob) takeSnapshots(ctx context.Context, parent string) error {
 	}
 	j.result.method, j.result.parent = byBtrfs, parent
 	for _, v := range j.volumes {
-		delete(j.source.mirrors, v.slots)
+		j.source.dropMirror(v.slots)
 		var size int64
 		err := v.slots.KeepOnly(ctx, parent)
 		if err == nil && parent == "" {
@@ -147,8 +147,10 @@ func (j *captureJob) refreshMirrors(ctx context.Context) error {
 			return err
 		}
 		if mirrors[v.slots] == nil || mirrors[v.slots].From != v.dir {
+			j.source.dropMirror(v.slots)
 			mirrors[v.slots] = &volumedir.Mirror{From: v.dir, To: v.slots.Path(mirrorSlot)}
 		}
+		mirrors[v.slots].WatchFrom = j.watchFrom()
 	}
 	ahead := func(ctx context.Context, v capturedVolume) error { return mirrors[v.slots].CopyAhead(ctx) }
 	err := j.forEach(ctx, ahead)
@@ -161,6 +163,19 @@ func (j *captureJob) refreshMirrors(ctx context.Context) error {
 	return j.forEachAtRest(ctx, func(ctx context.Context, v capturedVolume) error {
 		err := mirrors[v.slots].CopyRest(ctx)
 		j.result.bytes = append(j.result.bytes, mirrors[v.slots].Bytes)
+		j.result.journals = append(j.result.journals, mirrors[v.slots].Journal)
 		return err
 	})
+}
+
+// watchFrom returns volumedir.Mirror.WatchFrom. A server of files, such as that of a virtual machine, can open a file
+// by its handle, and then the directory gets no event.
+func (j *captureJob) watchFrom() int64 {
+	view := j.cfg.State.View()
+	for _, service := range state.VolumeGroup(view, j.replica.Service) {
+		if driver := state.ServingSpec(view, service).Compute.Driver; driver != "process" && driver != "docker" {
+			return 0
+		}
+	}
+	return manyFiles
 }

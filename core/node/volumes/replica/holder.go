@@ -22,6 +22,8 @@ const (
 	judgeEvery = 500 * time.Millisecond
 	// fetchEvery is how often the holder looks whether it has the artifacts.
 	fetchEvery = 2 * time.Second
+	// roundsApart is the interval of costly rounds, in lengths of one.
+	roundsApart = 6
 )
 
 // errFetching is the trouble of a copy until its node knows whether it has the artifacts.
@@ -83,7 +85,7 @@ func (h *holder) locked(do func()) {
 	do()
 }
 
-// keepPulling begins a round every copy_every, or at once if the last one took longer.
+// keepPulling begins a round after each interval, or at once if the last one took longer.
 func (h *holder) keepPulling(ctx context.Context) {
 	pause := retry.Backoff{First: time.Second, Most: core.DefaultCopyEvery}
 	for h.cfg.Current(ctx) != nil { // an old view may lack the move for which the data is reserved
@@ -91,6 +93,7 @@ func (h *holder) keepPulling(ctx context.Context) {
 			return
 		}
 	}
+	var took [2]time.Duration // by the last two rounds
 	for ctx.Err() == nil {
 		began := time.Now()
 		if h.runRound(ctx, h.mayPull) != nil {
@@ -98,14 +101,31 @@ func (h *holder) keepPulling(ctx context.Context) {
 			continue
 		}
 		pause.Reset()
+		took = [2]time.Duration{took[1], time.Since(began)}
+		h.locked(func() {
+			if h.held.Method == byBtrfs { // it mostly waits for the disk
+				clear(took[:])
+			}
+		})
+
 		for ctx.Err() == nil { // in steps, because a rollout may shorten the interval
-			left := cmp.Or(h.group().CopyEvery.Std(), core.DefaultCopyEvery) - time.Since(began)
+			left := interval(h.group(), took) - time.Since(began)
 			if left <= 0 {
 				break
 			}
 			_ = retry.Pause(ctx, min(left, time.Second))
 		}
 	}
+}
+
+// interval returns the time from the beginning of a round to that of the next. Unless copy_every is declared, it grows
+// with the cost of the last two rounds, as far as the copy stays well within max_loss.
+func interval(g state.Replicated, took [2]time.Duration) time.Duration {
+	least := cmp.Or(g.CopyEvery.Std(), core.DefaultCopyEvery)
+	if g.HasCopyEvery {
+		return least
+	}
+	return max(least, min(roundsApart*min(took[0], took[1]), g.MaxLoss.Std()*3/4-max(took[0], took[1])))
 }
 
 // mayPull reports whether the data may change: no move is about to make volumes out of it, or has done so.

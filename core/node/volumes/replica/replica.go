@@ -92,6 +92,7 @@ func (n *Node) Run(ctx context.Context, view func() *state.View) error {
 		} else {
 			next = sweepEvery
 		}
+		n.dropDeletedMirrors()
 
 		select {
 		case <-ctx.Done():

@@ -112,9 +112,7 @@ func (h *holder) prepare(ctx context.Context, before *volumedir.Held) (request, 
 func (h *holder) pullVolume(ctx context.Context, asked *request, whole string, next *volumedir.Held, size int64) error {
 	slots := h.cfg.Dir.ReplicaSlots(asked.Volumes[asked.Volume])
 	to := slots.Path(next.Slot)
-	has, err := volumedir.Size(to)
-	err = errors.Join(err, slots.KeepOnly(ctx, whole, next.Slot), slots.CheckRoom(max(0, size-has)))
-	if err != nil {
+	if err := slots.KeepOnly(ctx, whole, next.Slot); err != nil {
 		return err
 	}
 	dial := func(ctx context.Context) (net.Conn, error) {
@@ -123,6 +121,24 @@ func (h *holder) pullVolume(ctx context.Context, asked *request, whole string, n
 			return nil, err
 		}
 		return h.limit(ctx, conn, &h.replica), nil
+	}
+
+	// Each directory has its own mark, so the list of changed files reaches back two rounds.
+	since := h.marks[to]
+	delete(h.marks, to) // an interrupted transfer leaves a directory that matches no mark
+	if slots.Has(next.Slot) {
+		mark, err := transfer.PullJournal(ctx, dial, to, since)
+		if err == nil {
+			h.marks[to] = mark
+		}
+		if !errors.Is(err, volumedir.ErrUnknownState) {
+			return err
+		}
+	}
+
+	has, err := volumedir.Size(to)
+	if err := errors.Join(err, slots.CheckRoom(max(0, size-has))); err != nil {
+		return err
 	}
 	if next.Method == byBtrfs {
 		clear(h.marks)
@@ -135,9 +151,7 @@ func (h *holder) pullVolume(ctx context.Context, asked *request, whole string, n
 		})
 		return errors.Join(err, slots.Sync())
 	}
-	// Each directory has its own mark, so the list of changed files reaches back two rounds.
-	since := h.marks[to]
-	delete(h.marks, to) // an interrupted transfer leaves a directory that matches no mark
+
 	if !slots.Has(next.Slot) && slots.Has(whole) {
 		since = h.marks[slots.Path(whole)]
 		err := slots.Copy(ctx, whole, next.Slot)

@@ -27,6 +27,8 @@ const (
 	pausesApart = 10
 	// longPass is the duration of a pass ahead after which a second one follows, so that less is left for the freeze.
 	longPass = 10 * time.Second
+	// manyFiles is the size of a volume from which a walk would make the freeze noticeably longer.
+	manyFiles = 2000
 )
 
 // roundName matches the name of a round, which becomes that of a directory.
@@ -41,13 +43,38 @@ type source struct {
 	captures map[string]capture // the last one of each holder; guarded by Node.mu
 }
 
+func (s *source) dropMirror(slots volumedir.Slots) {
+	if m := s.mirrors[slots]; m != nil {
+		m.Close()
+	}
+	delete(s.mirrors, slots)
+}
+
+// dropDeletedMirrors stops the watching for mirrors that a sweep has deleted. It does not wait for a capture.
+func (n *Node) dropDeletedMirrors() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, s := range n.sources {
+		if !s.capturing.TryLock() {
+			continue
+		}
+		for slots := range s.mirrors {
+			if !slots.Has(mirrorSlot) {
+				s.dropMirror(slots)
+			}
+		}
+		s.capturing.Unlock()
+	}
+}
+
 // capture is one instant of all volumes.
 type capture struct {
 	round, method string
 	parent        string // the round of which both nodes have snapshots; empty: none
 	taken         time.Time
 	bytes         []int64
-	identities    map[string]string // of the directories, by volume
+	journals      []volumedir.Journal // of the mirrors
+	identities    map[string]string   // of the directories, by volume
 }
 
 func (c *capture) slot() string {
@@ -96,7 +123,8 @@ func (n *Node) Serve(ctx context.Context, conn net.Conn, peer string) error {
 	if err != nil || asked.Ask != askData {
 		return err
 	}
-	return c.send(ctx, n.limit(ctx, conn, &replica), n.cfg.Dir.MirrorSlots(replica.Volumes[asked.Volume], peer))
+	slots := n.cfg.Dir.MirrorSlots(replica.Volumes[asked.Volume], peer)
+	return c.send(ctx, n.limit(ctx, conn, &replica), asked.Volume, slots)
 }
 
 // findCapture returns the capture of a request's round. For askCapture it makes one.
@@ -119,7 +147,7 @@ func (n *Node) findCapture(ctx context.Context, replica *core.VolumeReplica, ask
 	defer n.mu.Unlock()
 	c := s.captures[replica.Node]
 	isDeleted := func(v core.VolumeName) bool { return !n.cfg.Dir.MirrorSlots(v, replica.Node).Has(c.slot()) }
-	if c.round != asked.Round || slices.ContainsFunc(replica.Volumes, isDeleted) {
+	if c.round != asked.Round || len(c.bytes) != len(replica.Volumes) || slices.ContainsFunc(replica.Volumes, isDeleted) {
 		return c, errors.New("the data of this round has been replaced")
 	}
 	return c, nil
@@ -151,9 +179,9 @@ func (n *Node) capture(ctx context.Context, s *source, replica *core.VolumeRepli
 }
 
 // send sends one volume of a capture.
-func (c *capture) send(ctx context.Context, conn net.Conn, slots volumedir.Slots) error {
+func (c *capture) send(ctx context.Context, conn net.Conn, volume int, slots volumedir.Slots) error {
 	if c.method == byRsync {
-		return transfer.Serve(ctx, conn, slots.Path(mirrorSlot))
+		return transfer.ServeMirror(ctx, conn, slots.Path(mirrorSlot), c.journals[volume])
 	}
 	parent := ""
 	if c.parent != "" {

@@ -42,6 +42,7 @@ type Source struct {
 	Service string `json:"service"`
 	Volume  string `json:"volume"`
 	Job     string `json:"job"` // the name of the move or of the restore
+	IsAhead bool   `json:"-"`   // programs still write, and another Pull will follow
 }
 
 // request begins each connection. After the answer, it belongs to package transfer.
@@ -71,7 +72,11 @@ func (x *Exchange) Size(ctx context.Context, from Source) (int64, error) {
 func (x *Exchange) Pull(
 	ctx context.Context, from Source, to string, since volumedir.Mark, progress func(bytes int64),
 ) (volumedir.Mark, error) {
-	mark, err := transfer.Pull(ctx, func(ctx context.Context) (net.Conn, error) {
+	pull := transfer.Pull
+	if from.IsAhead {
+		pull = transfer.PullAhead
+	}
+	mark, err := pull(ctx, func(ctx context.Context) (net.Conn, error) {
 		conn, _, err := x.open(ctx, request{Source: from})
 		return conn, err
 	}, to, since, progress)
