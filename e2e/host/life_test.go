@@ -68,7 +68,7 @@ func (s *server) startRelease() {
 	failOn(s.t, s.Copy(s.patiently(), "testdata/office.hcl", "/root/office.hcl"))
 	failOn(s.t, s.Write(s.patiently(), "/etc/systemd/system/instard.service.d/memory.conf",
 		"[Service]\nMemoryMax="+memoryMax+"\n"))
-	s.install(s.released)
+	s.install(s.released())
 	// The release cannot use the bridge of Docker 20.10 before the engine's second start.
 	s.run(`tar -cC /opt/clerk clerk | docker import - clerk:1; systemctl restart docker
 		echo 'compute "docker" "local" {}' >>/etc/instar/instard.hcl; systemctl enable --now instard`)

@@ -32,7 +32,7 @@ const (
 )
 
 // files are what the tests install.
-type files struct{ repository, released, current, clerk string }
+type files struct{ repository, current, clerk string }
 
 // buildFolder has what buildOnce builds. TestMain removes it.
 var buildFolder string
@@ -40,10 +40,6 @@ var buildFolder string
 var buildOnce = sync.OnceValues(func() (f files, err error) {
 	ctx := context.Background()
 	f.repository, err = node.Repository()
-	if err != nil {
-		return f, err
-	}
-	f.released, err = host.ReleasedPackage(ctx, f.repository, release)
 	if err != nil {
 		return f, err
 	}
@@ -183,6 +179,14 @@ func (s *server) connect() {
 	s.api, err = client.New("unix://" + socket)
 	failOn(s.t, err)
 	s.t.Cleanup(s.api.Close)
+}
+
+// released returns the package of the release. Building it takes minutes, and most tests do not need it.
+func (s *server) released() string {
+	s.t.Helper()
+	deb, err := host.ReleasedPackage(s.t.Context(), s.repository, release)
+	failOn(s.t, err)
+	return deb
 }
 
 // install installs or upgrades the package.
