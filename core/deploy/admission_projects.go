@@ -41,6 +41,7 @@ func checkProjects(r state.Reader, p *proposal) error {
 		n.warnOfMissingBridge()
 		n.warnOfUndeclaredPorts()
 		n.warnOfHostname()
+		n.warnOfPinnedWorkers()
 	}
 	return nil
 }
@@ -172,6 +173,22 @@ func (n *network) warnOfHostname() {
 		if spec.Project == s.spec.Project && spec.Names[name] != "" {
 			n.p.warn(s.name, "programs that ignore /etc/hosts, such as nginx with a resolver, also reach its old and "+
 				"starting instances as %s; remove hostname if it has such callers", name)
+		}
+	}
+}
+
+// warnOfPinnedWorkers warns of names that keep old workers running. An import gives names to all siblings.
+func (n *network) warnOfPinnedWorkers() {
+	s, environment := n.service, n.p.environments[n.service.name]
+	if environment == "" || s.spec.Rollout.KeepPrevious == 0 || len(s.spec.Ports) == 0 {
+		return
+	}
+
+	for _, callee := range sortedSet(slices.Collect(maps.Values(s.spec.Names))) {
+		spec := n.p.desiredSpec(n.r, callee)
+		if spec != nil && len(spec.Ports) == 0 && n.p.environments[callee] == environment {
+			n.p.warn(s.name, "while its old revision is warm, that of %s runs, too; if that is a worker, remove its name, "+
+				`or set keep_previous = "0s"`, callee)
 		}
 	}
 }

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -49,10 +51,10 @@ func TestI8NetworkOfAProject(t *testing.T) {
 		machines      int
 		isEnvironment bool // the services of a release switch together
 	}{
-		{"oldest-1", dockertest.StartSparing, 1, false},
-		{"oldest-3", dockertest.StartSparing, 3, true},
-		{"newest-1", dockertest.StartNewest, 1, true},
-		{"newest-3", dockertest.StartNewest, 3, false},
+		{"oldest-1", dockertest.StartSparing, 1, true},
+		{"oldest-3", dockertest.StartSparing, 3, false},
+		{"newest-1", dockertest.StartNewest, 1, false},
+		{"newest-3", dockertest.StartNewest, 3, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			s := newNetworkSite(t, tc.machines, tc.start)
@@ -66,6 +68,9 @@ func TestI8NetworkOfAProject(t *testing.T) {
 			harness.FailOn(t, s.checkAnswers("1"))
 			status := s.instar("status")
 			s.wantText(status, "shop-admin listens at port http only on its own loopback")
+			if tc.isEnvironment {
+				s.wantText(plan, "that of shop-cache runs, too")
+			}
 			if tc.machines > 1 {
 				s.wantText(plan, "shop-cache has none")
 				s.wantText(status, "shop-left cannot call shop-cache from all its nodes")
@@ -75,6 +80,7 @@ func TestI8NetworkOfAProject(t *testing.T) {
 			s.releaseAndRollBack(tc.isEnvironment)
 			s.crash("shop-left", "shop-right", "shop-cache")
 			s.checkFirewall()
+			s.checkUnreachableRelease()
 
 			for _, n := range s.Nodes { // I9
 				harness.FailOn(t, n.Kill())
@@ -133,7 +139,8 @@ func (s *networkSite) checkIsolation() {
 
 	db := s.healthy("shop-db")
 	_, published, _ := strings.Cut(db.Addresses["tcp-5432"], ":")
-	rule := regexp.MustCompile(`(240\.\S+) tcp dport 5432 dnat to (\S+)`).FindStringSubmatch(s.shell(1, "nft list ruleset"))
+	rules := s.shell(1, "nft list ruleset")
+	rule := regexp.MustCompile(`(240\.\S+) tcp dport 5432 dnat to (\S+)`).FindStringSubmatch(rules)
 	byName, link := rule[1]+":5432", rule[2]
 	for _, address := range []string{"db:5432", byName, link} {
 		if got, cause := s.ask("8092/tcp/" + address); got != "report rows" {
@@ -237,6 +244,22 @@ func (s *networkSite) checkFirewall() {
 		s.Errorf("behind the firewall: %q: %s", got, cause)
 	}
 	s.shell(1, "nft delete table ip wall")
+}
+
+// checkUnreachableRelease checks that allow_loopback does not give the traffic to a broken release (I10).
+func (s *networkSite) checkUnreachableRelease() {
+	text, err := os.ReadFile(filepath.Join(s.dir, "other.hcl"))
+	harness.FailOn(s.T, err)
+	broken := strings.NewReplacer(`":80"]`, `"127.0.0.1:80"]`,
+		`health "http" { healthy_for = "100ms" }`, `health "tcp" { allow_loopback = true }`).Replace(string(text))
+	s.instar("apply", "-yes", "-detach", s.write("other.hcl", broken))
+
+	waittest.Until(s, "the check to fail", func() bool {
+		page, err := s.Nodes[0].API.Instances(s.Context(), client.List{Service: "other"})
+		return err == nil && slices.ContainsFunc(page.Items, func(v core.InstanceView) bool {
+			return v.Status != nil && strings.Contains(v.Status.Unhealthy, "unlike the revision that serves")
+		})
+	})
 }
 
 // Podman gets no bridges. Declared ports work and stay closed, and the plan says what is missing.
