@@ -161,16 +161,28 @@ func (r *run) follow(
 }
 
 func inspectRollouts(v *state.View, ids []string) (doing []string, failed []core.ServiceDrill) {
+	var crashing []core.ServiceDrill
 	for _, id := range ids {
-		switch rollout, _ := state.Rollouts.Get(v, id); {
+		rollout, _ := state.Rollouts.Get(v, id)
+		asFailed := core.ServiceDrill{
+			Service: rollout.Service, Revision: rollout.To, Outcome: core.DrillFailed,
+			Failure: cmp.Or(rollout.Failure, &core.Failure{Message: cmp.Or(rollout.AbortAsked, rollout.Phase.String())}),
+		}
+
+		switch {
 		case rollout.AbortAsked != "" || rollout.Phase > core.RolloutSucceeded:
-			failed = append(failed, core.ServiceDrill{
-				Service: rollout.Service, Revision: rollout.To, Outcome: core.DrillFailed,
-				Failure: cmp.Or(rollout.Failure, &core.Failure{Message: "its rollout is " + rollout.Phase.String()}),
-			})
+			failed = append(failed, asFailed)
 		case rollout.Phase != core.RolloutSucceeded:
 			doing = append(doing, rollout.Service+" is "+rollout.Phase.String())
+			if rollout.Repeats != nil && rollout.Repeats.Count >= maxFailures {
+				crashing = append(crashing, asFailed)
+			}
 		}
+	}
+
+	// The planner would try for minutes, which is of use only if another rollout can be the cause.
+	if len(crashing) == len(ids) {
+		return doing, crashing
 	}
 	return doing, failed
 }
