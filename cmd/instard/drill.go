@@ -30,7 +30,9 @@ func drillCommand() *cli.Command {
 			"code is 1 if the drill fails. On a cluster, use `instar backup drill`.",
 		ArgsUsage: "[SERVICE...]",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "repository", Usage: "the `ADDRESS` of the repository", EnvVars: []string{"INSTAR_REPOSITORY"}},
+			&cli.StringFlag{
+				Name: "repository", Usage: "the `ADDRESS` of the repository", EnvVars: []string{"INSTAR_REPOSITORY"},
+			},
 			&cli.StringFlag{Name: "password-file", Usage: "the `FILE` with the password that instar backup init has got"},
 			&cli.StringFlag{Name: "from", Usage: "the `NAME` of a backup, or a time in RFC 3339 (default: the newest)"},
 			&cli.StringFlag{Name: "cluster-id", Usage: "the `ID` of the cluster, if the repository has several"},

@@ -30,6 +30,9 @@ func (d *Daemon) startArtifacts(context.Context) (err error) {
 		return err
 	}
 	d.background("artifacts", d.artifacts.Run)
+	if d.cfg.Sandbox != nil {
+		return nil // a drill has room only for the images that it runs
+	}
 	d.background("copies of artifacts", func(ctx context.Context) error { return d.artifacts.KeepCopies(ctx, &d.copies) })
 	return nil
 }

@@ -40,7 +40,8 @@ func TestDrillIsIsolated(t *testing.T) {
 			  attribute = "node.name"
 			  value     = "n1"
 			}
-			` + drillTask(`set -x; test "$INSTAR_DRILL $WORD $(id -un)" = "1 hidden nobody"; test ! -e data/newer; rm data/saved`),
+			` + drillTask(`set -x; test "$INSTAR_DRILL $WORD $(id -un)" = "1 hidden nobody"
+				test ! -e data/newer; rm data/saved`),
 	})
 	s.backUp("-exclude", "cache/*")
 	harness.ScriptIn(t, source, "touch newer")
@@ -152,7 +153,8 @@ func TestDrillHasLimits(t *testing.T) {
 	s.expect(1, "backup drill hungry", "lack of memory; the limit of the drill is 768 MiB")
 	s.MustContain(s.secondSite(1, nil, "-timeout", "1s").Failure, "timeout of 1s")
 
-	harness.ScriptIn(t, s.Node.DataDir(), "cd volumes; rm large/data/1/file; head -c 12M /dev/urandom >damaged/data/1/file")
+	harness.ScriptIn(t, s.Node.DataDir(),
+		"cd volumes; rm large/data/1/file; head -c 12M /dev/urandom >damaged/data/1/file")
 	s.Must("backup", "create")
 	harness.ScriptIn(t, s.repository, "yes | dd seek=99 count=1 conv=notrunc of=$(ls -S data/*/* | head -n 1)")
 	s.expect(1, "backup drill damaged", "damaged: failed: volume damaged/data is not restored")

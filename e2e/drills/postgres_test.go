@@ -20,7 +20,7 @@ import (
 // shopDeclaration has a database, and a service that reads a column when it starts. Its arguments are the lines for the
 // driver of each, and their addresses.
 const shopDeclaration = `
-variable "migration" { default = "create table if not exists customers (email text); create table if not exists sales ()" }
+variable "migration" { default = "create table customers (email text); create table sales ()" }
 variable "column" { default = "email" }
 variable "version" { default = "1" }
 
@@ -112,7 +112,8 @@ func newDockerSite(t *testing.T) *site {
 		harness.LoadImage(t, engine, "app:"+version, append(files, harness.ImageFile("version", version)))
 	}
 
-	config := fmt.Sprintf("compute \"docker\" \"local\" {\nendpoint = %q\naddress = %q\n}\n", engine.Endpoint, engine.Address)
+	config := fmt.Sprintf("compute \"docker\" \"local\" {\nendpoint = %q\naddress = %q\n}\n",
+		engine.Endpoint, engine.Address)
 	s := newSite(t, config, "nsenter", "--net="+engine.Namespace())
 	s.Listen = engine.Address + ":8080"
 	return s

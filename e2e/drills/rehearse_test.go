@@ -60,7 +60,8 @@ func TestRehearsalOfAGuardedEnvironment(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, processTarget)
 	certificate := filepath.Join(t.TempDir(), "site.pem")
-	harness.Execute(t, "openssl", "req", "-x509", "-nodes", "-subj", "/CN=site", "-keyout", certificate, "-out", certificate)
+	harness.Execute(t, "openssl", "req", "-x509", "-nodes", "-subj", "/CN=site",
+		"-keyout", certificate, "-out", certificate)
 	declare := func(greeting, guards string) string {
 		return harness.Declare(t, fmt.Sprintf("variable \"artifact\" { default = %q }\n", harness.Built.Hello+"/hello")+
 			"environment \"shop\" { services = [\"api\", \"web\"] }\n"+

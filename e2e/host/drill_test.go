@@ -49,7 +49,8 @@ func TestDrillOnAHost(t *testing.T) {
 	}
 	const nothingLeft = `! ls /sys/fs/cgroup /var/lib/instar/drills /var/lib/instar-drill | grep instar-sandbox`
 
-	s.run(`cd /etc/instar; echo sesame >drill.password; printf 'INSTAR_REPOSITORY=/srv/backups\nINSTAR_DRILL_ARGS=db\n' >drill.env
+	s.run(`cd /etc/instar; echo sesame >drill.password
+		printf 'INSTAR_REPOSITORY=/srv/backups\nINSTAR_DRILL_ARGS=db\n' >drill.env
 		instar backup init /srv/backups -password-file drill.password; instar backup create`)
 	says(`instar backup drill db 2>&1 || echo "exit code $?"`, "db: failed: task rows", "exit code 1")
 

@@ -12,8 +12,9 @@ import (
 func TestReportHasEachServiceOfADrill(t *testing.T) {
 	l := newLog(t, "dev/4f1c/1")
 	l.on(2)
+	const second = core.Duration(time.Second)
 	result := &core.DrillReport{Services: []core.ServiceDrill{
-		{Service: "db", Outcome: core.DrillPassed, DataAge: core.Duration(time.Second), ServedAfter: core.Duration(time.Second)},
+		{Service: "db", Outcome: core.DrillPassed, DataAge: second, ServedAfter: second},
 		{Service: "vm", Outcome: core.DrillUntested},
 	}}
 	for _, action := range []core.BackupAction{core.BackupDrill, core.BackupRehearse} {

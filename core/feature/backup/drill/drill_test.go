@@ -84,7 +84,8 @@ func TestTamedStateBeginsNothing(t *testing.T) {
 	svc, _ := state.Services.Get(v, "other")
 	revision, _ := state.Revisions.Get(v, "other/1")
 	rollout, _ := state.Rollouts.Get(v, "other/2")
-	if got := fmt.Sprint(svc.Count, svc.Revision, rollout.Phase.Over(), revision.Spec.Tasks[0].Schedule); got != "0 1 true" {
+	got := fmt.Sprint(svc.Count, svc.Revision, rollout.Phase.Over(), revision.Spec.Tasks[0].Schedule)
+	if got != "0 1 true" {
 		t.Errorf("its count, its revision, whether its rollout is over, and its schedule: %s", got)
 	}
 }
