@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/e2e/harness"
+	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/e2e/soak"
 )
 
@@ -22,7 +23,10 @@ func TestExecInServingContainer(t *testing.T) {
 	harness.FailOn(t, err)
 	image, err := engines[2].API.ImageInspect(t.Context(), "localhost/job")
 	harness.FailOn(t, err)
-	l := newLaptop(t, withEngines(engines...))
+	l := newLaptop(t, func(o *node.ClusterOptions) {
+		withEngines(engines...)(o)
+		o.Member = "" // a node that restarts must not count as down
+	})
 	l.at = 1
 	l.declare(image.ID, runsImage+"\n"+harness.OnNode("n3"))
 	l.run(0, "apply -yes job.hcl", "VOLUME /state", "EXPOSE 7001")
@@ -67,7 +71,10 @@ func TestExecInServingContainer(t *testing.T) {
 	for says, interrupt := range map[string]func(){
 		"cancelled by":            func() { l.run(0, "task cancel job @exec") },
 		"client has disconnected": func() { harness.FailOn(t, l.Nodes[1].Restart(t.Context())) },
-		"n3 was restarted":        func() { harness.FailOn(t, l.Nodes[2].Restart(t.Context())) },
+		"n3 was restarted": func() {
+			harness.FailOn(t, l.Nodes[2].Kill())
+			harness.FailOn(t, l.Nodes[2].Start(t.Context()))
+		},
 	} {
 		l.interruptExec(interrupt)
 		l.awaitOutput("task history job @exec", says)

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/url"
+	"slices"
 
 	"github.com/instarhq/instar/core"
 )
@@ -59,8 +60,8 @@ func (c *Client) feedExec(ctx context.Context, path string, in <-chan core.ExecI
 	for next := (core.ExecInput{}); !next.End; {
 		select {
 		case input, open := <-in:
-			next = input
-			next.End = input.End || !open
+			input.End = input.End || !open
+			next = joinWaiting(input, in)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -76,4 +77,16 @@ func (c *Client) feedExec(ctx context.Context, path string, in <-chan core.ExecI
 		_ = resp.Body.Close() // it is empty
 	}
 	return nil
+}
+
+// joinWaiting adds the input in the buffer of a channel, because each request costs a round trip.
+func joinWaiting(input core.ExecInput, in <-chan core.ExecInput) core.ExecInput {
+	const enough = 448 << 10 // with one more part, the request still has less than 2 MiB
+	input.Data = slices.Clip(input.Data)
+	for !input.End && len(input.Data) < enough && len(in) > 0 {
+		more := <-in
+		input.Data, input.End = append(input.Data, more.Data...), more.End
+		input.Rows, input.Columns = cmp.Or(more.Rows, input.Rows), cmp.Or(more.Columns, input.Columns)
+	}
+	return input
 }

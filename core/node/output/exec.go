@@ -40,7 +40,7 @@ func (s *Source) Exec(
 		err = s.execHere(ctx, &inst, run, in, out)
 	}
 	if err != nil && ctx.Err() != nil {
-		return context.Cause(ctx)
+		return fmt.Errorf("node %s has ended it: %w", s.Node, context.Cause(ctx))
 	}
 	return err
 }

@@ -3,11 +3,12 @@ package deployapi
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/platform/identity"
+	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/core/server/route"
 )
 
@@ -19,7 +20,13 @@ type openExecInput struct {
 
 type feedExecInput struct {
 	SessionInput
-	Body core.ExecInput
+	// Body is a core.ExecInput. As bytes, its data would be validated by a pattern, which is too slow for a dump.
+	Body struct {
+		Data    string `json:"data,omitempty" doc:"In base64"`
+		Rows    int    `json:"rows,omitempty" minimum:"0" maximum:"10000" doc:"Of the terminal; 0: unchanged"`
+		Columns int    `json:"columns,omitempty" minimum:"0" maximum:"10000"`
+		End     bool   `json:"end,omitempty" doc:"The input is complete"`
+	}
 }
 
 // openExec is a command whose output this node streams.
@@ -37,7 +44,8 @@ func (h *Sessions) execRoutes() []route.Route {
 			Summary: "Record a command for a serving instance; exec-output at the same node starts it",
 			Roles:   users, Scope: route.PathService, Verb: core.VerbSessionExec, MaxBody: maxCommand,
 		}, func(ctx context.Context, meta core.Meta, in *openExecInput) (core.TaskRun, error) {
-			return h.Commands.OpenExec(ctx, meta, in.Service, cmp.Or(identity.CallerOf(ctx).Via, h.Node), in.Body)
+			forwarder, _ := mesh.PeerOf(ctx)
+			return h.Commands.OpenExec(ctx, meta, in.Service, cmp.Or(forwarder.Node, h.Node), in.Body)
 		}),
 		route.Stream(route.Operation{
 			ID: "exec-output", Path: "GET /v1/execs/{service}/{run}/output",
@@ -93,10 +101,16 @@ func (h *Sessions) execInput(ctx context.Context, in *feedExecInput) (*struct{},
 		return nil, err
 	}
 
+	data, err := base64.StdEncoding.DecodeString(in.Body.Data)
+	if err != nil {
+		return nil, core.Errorf(core.CodeInvalid, "data: %w", err)
+	}
+	typed := core.TerminalInput{Data: data, Rows: in.Body.Rows, Columns: in.Body.Columns}
+
 	if found, ok := h.execs.Load(run.ID()); ok {
 		open := found.(*openExec)
 		select {
-		case open.input <- in.Body:
+		case open.input <- core.ExecInput{TerminalInput: typed, End: in.Body.End}:
 			return nil, nil
 		case <-ctx.Done():
 			return nil, ctx.Err()

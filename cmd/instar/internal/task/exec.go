@@ -61,7 +61,7 @@ func (u commands) connectExec(
 	ctx, cancel := context.WithCancelCause(c.Context)
 	defer cancel(nil)
 	exec := core.Exec{Command: command, Instance: c.String("instance"), User: c.String("user")}
-	in := make(chan core.ExecInput)
+	in := make(chan core.ExecInput, 32) // a pipe has small parts, which are sent together
 
 	if terminal, ok := u.In.(*os.File); ok && u.CanPrompt {
 		before, err := term.MakeRaw(int(terminal.Fd()))
