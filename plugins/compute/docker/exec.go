@@ -70,11 +70,20 @@ func (t *target) startExec(ctx context.Context, req sdk.ExecRequest) (*execution
 		t.logger.Warn("cannot record that a command was run in an instance", "instance", req.ID, "error", err)
 	}
 
+	isPodman, err := t.isPodman(ctx)
+	if err != nil {
+		return nil, err
+	}
+	keys := neverTyped
+	if isPodman {
+		keys = "" // Podman would return them in the status, in a form that the client cannot read
+	}
+
 	e := &execution{container: c.ID}
 	err = t.engine.call(ctx, changeTimeout, "start a command in instance "+req.ID,
 		func(ctx context.Context, api *client.Client) error {
 			made, err := api.ExecCreate(ctx, c.ID, client.ExecCreateOptions{
-				Cmd: req.Command, User: req.User, TTY: req.Terminal, DetachKeys: neverTyped,
+				Cmd: req.Command, User: req.User, TTY: req.Terminal, DetachKeys: keys,
 				AttachStdin: true, AttachStdout: true, AttachStderr: true,
 			})
 			if err != nil {
