@@ -27,6 +27,8 @@ func newDerivingLaptop(t *testing.T, block string, change func(*node.ClusterOpti
 		harness.FailOn(t, node.BuildScanner(t.Context(), harness.Built.Repository, bin))
 	}
 
+	// Each node would scan this whole machine, which takes much longer than an image.
+	block += fmt.Sprintf("maintenance { root = %q }\n", t.TempDir())
 	return newLaptop(t, func(o *node.ClusterOptions) {
 		change(o)
 		targets := o.NodeConfig
@@ -197,7 +199,12 @@ func TestComposeProjectIsDerivedAndReturns(t *testing.T) {
 	name := startDenyingRegistry(t, site.Engine) + "/job"
 	harness.FailOn(t, site.Build(t.Context(), name, "FROM instar.invalid/job"))
 
-	l := newDerivingLaptop(t, block, withEngines(site.Engine))
+	l := newDerivingLaptop(t, block, func(o *node.ClusterOptions) {
+		withEngines(site.Engine)(o)
+		o.Wrap = func(_ int, command []string) []string { // a project needs the node on the machine of its engine
+			return append([]string{"nsenter", "--net=" + site.Engine.Namespace()}, command...)
+		}
+	})
 	l.write("compose.yaml", "name: shop\nservices:\n  job: {image: '"+name+"', restart: always}\n")
 	l.write("compose.instar.hcl", `service "shop-job" {
   patch {
@@ -205,8 +212,9 @@ func TestComposeProjectIsDerivedAndReturns(t *testing.T) {
     derive = true
   }
   rollout {
-    bake          = "0s"
-    keep_previous = "0s"
+    bake              = "0s"
+    keep_previous     = "0s"
+    progress_deadline = "2m"
   }
 }`)
 	l.run(0, "apply -yes compose.yaml")
