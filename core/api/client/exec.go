@@ -19,7 +19,9 @@ func (c *Client) Exec(
 	in <-chan core.ExecInput, out func(core.ExecOutput) error,
 ) error {
 	var run core.TaskRun
-	open := call{method: http.MethodPost, path: "/v1/services/" + url.PathEscape(service) + "/execs", body: exec, write: &w}
+	open := call{
+		method: http.MethodPost, path: "/v1/services/" + url.PathEscape(service) + "/execs", body: exec, write: &w,
+	}
 	if err := c.do(ctx, open, &run); err != nil {
 		return err
 	}
