@@ -155,6 +155,7 @@ func TestProjectIsPrunedAndDeletedAsAWhole(t *testing.T) {
 	s.instar(0, "service list", "shop-old")
 	s.write("compose.instar.hcl", overlay(`bake = "0s"`))
 	s.instar(0, "apply -yes -prune", "deleted shop-old\n")
+	s.instar(0, "plan")
 
 	s.instar(1, "service delete shop-worker -yes", "instar service delete shop-worker shop-web")
 	s.instar(0, "service delete -project shop -yes -wait", "shop-tool", "shop-worker/files stays", "shop-password stays")

@@ -155,13 +155,22 @@ func keepSecretUsers(ctx context.Context, api *client.Client, set *core.Set) err
 			return err
 		}
 
-		for _, user := range known.UsedBy {
+		for _, user := range usersOfSecret(&known) {
 			if findDeclared(set, user) == nil && slices.Contains(known.Secret.Services, user) {
 				d.Services = slices.Compact(slices.Sorted(slices.Values(append(d.Services, user))))
 			}
 		}
 	}
 	return nil
+}
+
+// usersOfSecret returns the services of the revisions that use a secret.
+func usersOfSecret(s *core.SecretView) (services []string) {
+	for _, revision := range s.UsedBy {
+		service, _, _ := strings.Cut(revision, "/")
+		services = append(services, service)
+	}
+	return services
 }
 
 // explainRefusal adds to a plan's refusal all that the nodes must allow, so that one restart of instard is enough.

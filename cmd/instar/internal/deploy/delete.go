@@ -75,7 +75,7 @@ func deleteAll(c *cli.Context, api *client.Client, names []string) (core.Applied
 
 	a, err := api.DeleteServices(c.Context, connect.Write(c), names)
 	for _, s := range secrets {
-		isNeeded := slices.ContainsFunc(s.UsedBy, func(user string) bool { return !slices.Contains(names, user) })
+		isNeeded := slices.ContainsFunc(usersOfSecret(&s), func(user string) bool { return !slices.Contains(names, user) })
 		if len(s.UsedBy) > 0 && !isNeeded {
 			a.Warnings = append(a.Warnings,
 				fmt.Sprintf("secret %s stays; to delete it: `instar secret remove %[1]s`", s.Secret.Name))
@@ -141,12 +141,33 @@ func (u commands) prune(c *cli.Context, api *client.Client, set *core.Set) error
 		return fmt.Errorf("prune %s: %w", strings.Join(set.Drops, ", "), err)
 	}
 
+	if err := closeSecrets(c, api, set); err != nil {
+		return fmt.Errorf("remove the pruned services from their secrets: %w", err)
+	}
+
 	if err := follow.Until(u.UI, c, allDeleted(api, set.Drops)); err != nil || ui.ForPrograms(c) {
 		return err
 	}
 	u.SayDone("deleted %s\n", english.And(set.Drops))
 	u.SayWarnings(a.Warnings)
 	return nil
+}
+
+// closeSecrets takes the secrets of a set from its dropped services, which have needed them until their deletion.
+func closeSecrets(c *cli.Context, api *client.Client, set *core.Set) error {
+	isDropped := func(service string) bool { return slices.Contains(set.Drops, service) }
+	narrowed := core.Set{Services: []core.Declared{}}
+	for _, d := range set.Secrets {
+		if kept := slices.DeleteFunc(slices.Clone(d.Services), isDropped); len(kept) < len(d.Services) {
+			narrowed.Secrets = append(narrowed.Secrets, core.DeclaredSecret{Name: d.Name, Services: kept})
+		}
+	}
+	if len(narrowed.Secrets) == 0 {
+		return nil
+	}
+
+	_, err := api.Apply(c.Context, connect.Write(c), narrowed, nil)
+	return err
 }
 
 // endOldUse waits until no old revision of a service can call the dropped ones. It retires a warm one that does.
