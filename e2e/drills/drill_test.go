@@ -12,6 +12,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/e2e/harness"
+	"github.com/instarhq/instar/e2e/lab"
 	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/seaweed"
 	"github.com/instarhq/instar/e2e/soak"
@@ -78,7 +79,7 @@ func TestFailedDrillIsReported(t *testing.T) {
 		message = "data needs a recent drill"
 	}`))
 
-	s.expect(1, "backup drill", "bad: failed: exited with status", "Is a directory", "good: started")
+	s.expect(1, "backup drill", "bad: failed: ", "exited with status 2", "Is a directory", "good: started")
 	s.expect(0, "backup drill good")
 	for _, command := range []string{"status", "cluster check"} {
 		_, out := s.Instar(strings.Fields(command)...)
@@ -167,11 +168,11 @@ func TestDrillHasLimits(t *testing.T) {
 func TestDrillOutlivesItsLeader(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
-	m, ctx := harness.NewMembers(t)
+	m, ctx := harness.NewMembersBy(t, harness.Built.Bin, (*lab.Lab).Enter)
 	leader, err := m.Leader(ctx)
 	harness.FailOn(t, err)
 	victim := m.Nodes[leader]
-	s := &site{Cluster: &harness.Cluster{T: t, Node: m.Nodes[(leader+1)%3], Dir: t.TempDir()}}
+	s := &site{Cluster: &harness.Cluster{T: t, Node: victim, Dir: t.TempDir()}}
 	s.repository, s.password = harness.ResticPlace(t)
 	harness.Serve(ctx, t, m)
 	s.ApplyDiary(harness.Diary{Name: "db", Volume: "data", Word: "x", InVolume: "copies = 2", More: drillTask("sleep 3")})
@@ -188,12 +189,15 @@ func TestDrillOutlivesItsLeader(t *testing.T) {
 		t.Fatalf("the leader has the sandboxes %v\n%s", sandboxes, s.Must("backup", "status"))
 	}
 	harness.FailOn(t, victim.Kill())
+	s.Node = m.Nodes[(leader+1)%3]
 
 	s.Await("its sandbox to go", func() bool { return !harness.Exists(sandboxes[0]) })
 	if left := harness.Execute(t, "find", "/sys/fs/cgroup", "-maxdepth", "2", "-ignore_readdir_race",
 		"-name", filepath.Base(sandboxes[0])); left != "" {
 		t.Errorf("left behind: %s", left)
 	}
+	_, err = m.Leader(ctx, fmt.Sprint("n", leader+1))
+	harness.FailOn(t, err)
 	s.expect(0, "backup drill -job "+job.Name, "db: passed", "hello: started")
 
 	harness.FailOn(t, os.MkdirAll(filepath.Join(sandboxes[0], "d"), 0o700)) // as after a power cut
