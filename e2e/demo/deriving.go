@@ -65,7 +65,7 @@ func (d deriving) deploy(ctx context.Context, s *stage) error {
 }
 
 func (deriving) apply(ctx context.Context, s *stage) error {
-	return s.must(ctx, "apply", "-yes", example+"/image.hcl", "-var", "listen="+s.shop)
+	return s.must(ctx, "apply", "-yes", "examples/deriving/image.hcl", "-var", "listen="+s.shop)
 }
 
 func (deriving) learn(ctx context.Context, s *stage) error {

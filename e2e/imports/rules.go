@@ -72,7 +72,7 @@ var wingRules = []Rule{
 		Reason: "a dependency of core would be one of every package",
 	},
 	{
-		Of:     []string{"core/...", "!core/daemon"},
+		Of:     []string{"core/...", "!core/daemon", "!core/daemon/sandboxed"}, // that runs the daemon of a drill
 		Ban:    []string{"raftstore/..."},
 		Reason: "only the daemon knows which store it runs on; everything else takes the port in core",
 	},

@@ -25,7 +25,7 @@ var unused = map[string]string{
 	"it needs a job that runs long enough": "cancel-backup-job cancel-task-run",
 	"it needs load":                        "resume-scaling override-scaling simulate-scaling",
 	"customers cannot see its effect": "check-backups delete-checkpoint replay-policies save-snapshot " +
-		"drill drill-backup prune-snapshots verify-snapshot",
+		"drill drill-backup rehearse prune-snapshots verify-snapshot",
 	"members and tokens are fixed when a history begins": "cluster-init cluster-join cluster-leave " +
 		"create-join-token revoke-join-token create-token revoke-token",
 	"a history cannot keep a printed key in a file": "set-recovery-key adopt-secret-keys",

@@ -202,7 +202,7 @@ func (w *watched) changeFile(random *rand.Rand) [][]byte {
 func TestWatchedMirrorAfterRandomChanges(t *testing.T) {
 	soak.Again(t)
 	disk := mountNew(t, "ext4")
-	for seed := range soak.Few(make([]int, 8), 1) {
+	for seed := range soak.Few(make([]int, 8), 2) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w, random := newWatched(t, disk), rand.New(rand.NewPCG(uint64(seed), 0))
 			volumedirtest.ChangeAtRandom(w.From, random, 40)
@@ -222,7 +222,7 @@ func TestWatchedMirrorAfterRandomChanges(t *testing.T) {
 				}
 			}
 
-			for round := range soak.Few(make([]int, 60), 20) {
+			for round := range soak.Few(make([]int, 60), 10) {
 				if round%10 == 9 {
 					stop := volumedirtest.KeepChanging(w.From, random.Uint64())
 					err := w.CopyAhead(t.Context())

@@ -10,6 +10,10 @@ service "db" {
 
   port "sql" {}
 
+  health "tcp" {
+    allow_loopback = true
+  }
+
   volume "data" {
     path           = "data"
     snapshot       = true
@@ -341,6 +345,7 @@ service "web" {
   patch {
     follow = "1.4.x"
     auto   = "high"
+    derive = true
 
     window "night" {
       from = "Sat 01:00"
