@@ -26,6 +26,7 @@ func checkProjects(r state.Reader, p *proposal) error {
 		n := network{promises: promises{shared, s}}
 		if s.spec.Project == "" {
 			n.warnOfOpenPorts()
+			n.warnOfOpenedCallees()
 			continue
 		}
 
@@ -39,6 +40,7 @@ func checkProjects(r state.Reader, p *proposal) error {
 
 		_ = json.Unmarshal(s.spec.Compute.Config, &n.container) // other drivers have other attributes
 		n.warnOfMissingBridge()
+		n.warnOfOutsideCallers()
 		n.warnOfUndeclaredPorts()
 		n.warnOfHostname()
 		n.warnOfPinnedWorkers()
@@ -112,6 +114,34 @@ func (n *network) warnOfOpenPorts() {
 	n.p.warn(n.service.name, "%s %s open to other machines at %s, without a route; to close that, %s",
 		english.Plural(len(ports), "port", "ports")+" "+english.And(ports), english.Plural(len(ports), "is", "are"),
 		english.Some(addresses, 3), remedy)
+}
+
+// openedLink is a warning, because containers without a project share one bridge, and links admit bridges.
+const openedLink = "%[1]s has no project, so every container without one on its nodes can call %[2]s, too; " +
+	"give %[1]s a project"
+
+func (n *network) warnOfOpenedCallees() {
+	s := n.service
+	var private []string
+	for _, call := range s.spec.Calls {
+		if callee := n.p.desiredSpec(n.r, call.Service); callee != nil && callee.Project != "" {
+			private = append(private, call.Service)
+		}
+	}
+
+	if len(private) > 0 && n.driverLacks(sdk.CapProjects) == "" {
+		n.p.warn(s.name, openedLink, s.name, english.And(sortedSet(private)))
+	}
+}
+
+func (n *network) warnOfOutsideCallers() {
+	s := n.service
+	for _, name := range planning.Callers(n.r, s.name) {
+		caller := n.p.desiredSpec(n.r, name)
+		if caller != nil && caller.Project == "" && caller.Compute.Driver == s.spec.Compute.Driver {
+			n.p.warn(s.name, openedLink, name, s.name)
+		}
+	}
 }
 
 func unsupportedProjects(u core.Unsupported) string { return u.Projects }

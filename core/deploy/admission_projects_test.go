@@ -22,6 +22,7 @@ func TestProjectsInThePlan(t *testing.T) {
 		"loopback":      {},
 		"address":       {target: open, want: "port sql is open to other machines at 192.0.2.1"},
 		"closed":        {project: "new", target: open},
+		"outsider":      {names: store, want: "every container without one on its nodes can call store"},
 		"own project":   {project: "new", scope: "db"},
 		"I12":           {project: "shop", scope: "db", want: "cannot join"},
 		"joins":         {project: "shop", want: "store can reach all its ports"},
@@ -35,6 +36,9 @@ func TestProjectsInThePlan(t *testing.T) {
 		s := proposeSpec("db", withVolumes())
 		s.spec.Project, s.spec.Names, s.spec.Ports = tc.project, tc.names, []core.Port{{Name: "sql"}}
 		s.spec.Compute = core.Compute{Driver: "box", Config: []byte(tc.config)}
+		if tc.names != nil {
+			s.spec.Calls = []core.Call{{Service: "store"}}
+		}
 		p := proposal{kind: kindApply, services: []proposed{s}}
 		p.requester.caller = identity.Caller{Role: core.AccessAdmin}
 		if tc.scope != "" {
