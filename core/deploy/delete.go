@@ -109,7 +109,7 @@ func setDropped(tx *state.Tx, service string, isDropped bool) {
 // hintAtDeletion says how to delete services on which another one depends. The hint names all that must go with them.
 func hintAtDeletion(r state.Reader, deletes []string, other, what string) string {
 	all := slices.Clone(deletes)
-	for i := 0; i < len(all); i++ { //nolint:intrange // the list grows
+	for i := 0; i < len(all); i++ { // the list grows
 		for _, user := range slices.Concat(planning.Callers(r, all[i]), state.Borrowers(r, all[i], state.AnyVolume)) {
 			if !slices.Contains(all, user) && !isDeleting(r, user) {
 				all = append(all, user)

@@ -91,8 +91,9 @@ func Start(ctx context.Context) (_ *Site, err error) {
 	if err := s.Import(ctx, "instar.invalid/base", "busybox"); err != nil {
 		return nil, err
 	}
-	return s, s.Build(ctx, Image, "FROM instar.invalid/base", "COPY package.deb /tmp/",
+	err = s.Build(ctx, Image, "FROM instar.invalid/base", "COPY package.deb /tmp/",
 		"RUN dpkg -i /tmp/package.deb && rm /tmp/package.deb")
+	return s, err
 }
 
 func (s *Site) serve(w http.ResponseWriter, r *http.Request) {

@@ -128,7 +128,7 @@ func (p *player) judgeDisks(ctx context.Context) error {
 	for range 5 {
 		places = append(places, p.survey(ctx)...)
 		if p.custody.judge(places) == nil || retry.Pause(ctx, 20*time.Millisecond) != nil {
-			return nil
+			return nil //nolint:nilerr // an interrupted history has no verdict
 		}
 	}
 	return p.custody.judge(p.survey(ctx))

@@ -27,7 +27,7 @@ func (v *Config) Examine(
 ) (volumedir.Outside, error) {
 	if filepath.IsAbs(q.Volume.Source) { // a caller must learn nothing about a directory that it may not use
 		if err := v.CheckDeclared(q.Service, []core.VolumeSpec{q.Volume}); err != nil {
-			return volumedir.Outside{Refusal: err.Error()}, nil //nolint:nilerr // a refusal is an answer
+			return volumedir.Outside{Refusal: err.Error()}, nil // a refusal is an answer
 		}
 	}
 
@@ -38,7 +38,7 @@ func (v *Config) Examine(
 
 	n := &Node{Config: *v, Name: node}
 	if err := n.checkOriginal(view, q.Service, q.Volume.Name, &found); err != nil {
-		return volumedir.Outside{Source: found.Source, Refusal: err.Error()}, nil //nolint:nilerr // as above
+		return volumedir.Outside{Source: found.Source, Refusal: err.Error()}, nil
 	}
 
 	measuring, cancel := context.WithTimeout(ctx, measureLimit)
@@ -64,7 +64,7 @@ func FindOutside(ctx context.Context, driver sdk.Compute, q volumedir.Query) (vo
 		asked = sdk.VolumeQuery{Project: project, Service: service, Path: filepath.Join("/", q.Volume.Path)}
 	}
 
-	found, err := sdk.FoundVolume{}, error(sdk.Unsupported("driver %s cannot look for volumes", q.Driver))
+	found, err := sdk.FoundVolume{}, sdk.Unsupported("driver %s cannot look for volumes", q.Driver)
 	if finder, ok := driver.(sdk.VolumeFinder); ok {
 		found, err = finder.FindVolume(ctx, asked)
 	}

@@ -139,7 +139,7 @@ func (m *Mirror) refresh(ctx context.Context, only named) error {
 
 	m.sources, m.Bytes = r.visited, max(0, m.Bytes+r.grown)
 	if only == nil {
-		m.Bytes, m.entries = r.sum.Bytes, int64(r.sum.Files)+int64(len(r.visited))
+		m.Bytes, m.entries = r.sum.Bytes, r.sum.Files+int64(len(r.visited))
 	}
 	_, err = Existing(m.From) // refreshTree takes a missing volume for an empty one
 	return err

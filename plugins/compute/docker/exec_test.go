@@ -114,7 +114,9 @@ func checkExec(t *testing.T, e *dockertest.Engine) {
 		if _, err := executor.Exec(lost, req, nil, writerFunc(func([]byte) { lose() }), io.Discard); err == nil {
 			t.Error("Exec has succeeded")
 		}
-		waittest.Until(t, "it ends", func() bool { return !strings.Contains(r.exec(id, "busybox", "ps"), "started") })
+		waittest.Until(t, "it ends", func() bool {
+			return !strings.Contains(r.exec(id, "busybox", "ps"), "started")
+		})
 		if files := r.exec(id, "ls", "/tmp"); strings.Contains(files, "committed") {
 			t.Error("the command has gone on")
 		}

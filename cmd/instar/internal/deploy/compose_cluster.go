@@ -54,7 +54,8 @@ func (p *composeProject) read(c *cli.Context, schemas spec.Schemas, uploads *upl
 	if err := p.findDropped(c, api, &set); err != nil {
 		return set, err
 	}
-	return set, keepSecretUsers(c.Context, api, &set)
+	err = keepSecretUsers(c.Context, api, &set)
+	return set, err
 }
 
 // validate is read for a command that uploads nothing, and that works without a daemon.

@@ -130,7 +130,8 @@ func TestApt(t *testing.T) {
 	for name, c := range map[string]struct{ line, sources, pkg, failure string }{
 		"changed-configuration": {line: "RUN printf mine >/etc/greeting\nUSER nobody\nVOLUME /data\nHEALTHCHECK CMD false"},
 		"dead-mirror": {
-			sources: "deb [trusted=yes] http://" + site.Engine.Address + ":1 ./", failure: "the mirror cannot be read: W: Failed",
+			sources: "deb [trusted=yes] http://" + site.Engine.Address + ":1 ./",
+			failure: "the mirror cannot be read: W: Failed",
 		},
 		"missing-version": {pkg: "bash", failure: "the mirror offers no upgrade of bash"},
 		"held":            {line: "RUN apt-mark hold libgreeting", failure: "the image holds libgreeting"},
