@@ -219,7 +219,7 @@ func TestComposeProjectIsDerivedAndReturns(t *testing.T) {
 }`)
 	l.run(0, "apply -yes compose.yaml")
 	l.learnOfDistro()
-	l.awaitOutput("events", "service shop-job is patched")
+	l.awaitOutput("events", distro.Vulnerability+" is gone")
 	l.run(0, "plan compose.yaml", "it was patched and keeps")
 	l.run(0, "apply -yes compose.yaml")
 	l.awaitVersions("2", site.Engine)
