@@ -226,7 +226,8 @@ func TestComposeProjectIsDerivedAndReturns(t *testing.T) {
 	l.run(0, "patch run -yes", "it keeps its derived artifact")
 
 	harness.FailOn(t, site.Publish(t.Context(), "3"))
-	harness.FailOn(t, site.Build(t.Context(), name, "FROM "+name, "COPY package.deb /", "RUN dpkg -i /package.deb"))
+	harness.FailOn(t, site.Build(t.Context(), name, "FROM "+name, "COPY package.deb /",
+		"RUN dpkg -i /package.deb && rm /package.deb"))
 	l.run(0, "patch run -yes", "patched")
 	l.awaitVersions("3", site.Engine)
 	l.run(0, "plan compose.yaml")
