@@ -10,10 +10,6 @@ service "db" {
 
   port "sql" {}
 
-  health "tcp" {
-    allow_loopback = true
-  }
-
   volume "data" {
     path           = "data"
     snapshot       = true
@@ -23,6 +19,10 @@ service "db" {
     failover       = "auto"
     copy_every     = "5s"
     max_loss       = "2m"
+  }
+
+  health "tcp" {
+    allow_loopback = true
   }
 
   route "sql" {
@@ -40,6 +40,13 @@ service "once" {
   instances = "single"
 
   compute "docker" {}
+}
+service "watch" {
+  instances = "every_node"
+
+  compute "process" {
+    command = ["/bin/true"]
+  }
 }
 service "web" {
   grace      = "1m"
@@ -387,9 +394,4 @@ service "worker" {
       value = "50%"
     }
   }
-}
-
-service "watch" {
-  instances = "every_node"
-  compute "process" { command = ["/bin/true"] }
 }
