@@ -169,7 +169,7 @@ func check(t *testing.T, text string, drivers schemas) {
 	first := body.Blocks[0]
 	configuration := len(body.Attributes) > 0 ||
 		slices.Contains([]string{"telemetry", "volumes", "maintenance", "acme", "api", "sso", "output"}, first.Type) ||
-		len(first.Labels) == 2 && first.Type != "source"
+		first.Type == "derive" || len(first.Labels) == 2 && first.Type != "source"
 	ofPolicies := first.Type == "policy" || first.Type == "test"
 	if !configuration && !ofPolicies && first.Type != "source" {
 		text = declaration(text, body)
@@ -181,7 +181,7 @@ func check(t *testing.T, text string, drivers schemas) {
 		checkConfiguration(t, path, drivers)
 		return
 	}
-	sources, diags := spec.Load([]string{path})
+	sources, diags := load(path, text)
 	switch {
 	case ofPolicies:
 		_, diags = sources.Policies(spec.Options{})
@@ -198,6 +198,28 @@ func check(t *testing.T, text string, drivers schemas) {
 	if diags.HasErrors() {
 		t.Errorf("%v\n%s", diags, text)
 	}
+}
+
+// converted stands for the compose file below an overlay.
+const converted = `service "shop-db" {
+  artifact { source = "db:1" }
+  compute "docker" {}
+  volume "data" { path = "/data" }
+}
+service "shop-web" {
+  artifact { source = "web:1" }
+  compute "docker" {}
+  port "http" { number = 80 }
+  route "shop-web" { listen = ":80" }
+}
+`
+
+func load(path, text string) (*spec.Sources, hcl.Diagnostics) {
+	if !strings.HasPrefix(text, "# compose.instar.hcl") {
+		return spec.Load([]string{path})
+	}
+	sources, diags := spec.LoadText("compose.yaml", []byte(converted))
+	return sources, diags.Extend(sources.Overlay(path, spec.OverlayOptions{}))
 }
 
 func checkConfiguration(t *testing.T, path string, drivers schemas) {

@@ -19,6 +19,7 @@ import (
 	"github.com/instarhq/instar/core/feature/patching/derive"
 	"github.com/instarhq/instar/core/feature/patching/sbom"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk/scan"
 )
 
@@ -196,6 +197,7 @@ func TestDerivedArtifactStaysUntilTheSourceIsFixed(t *testing.T) {
 }
 
 func TestDerivingSurvivesTheLeaderAndIsShared(t *testing.T) {
+	soak.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorkshop(t, nil)
 		twin := version("ab", 1, 1)
@@ -231,6 +233,7 @@ func TestDerivingSurvivesTheLeaderAndIsShared(t *testing.T) {
 }
 
 func TestWhatCannotBeDerivedSaysWhy(t *testing.T) {
+	soak.Slow(t)
 	for want, prepare := range map[string]func(*workshop){
 		"a library of the application": func(w *workshop) { w.advise("ssl", "npm", "2") },
 		"no fixed version of ssl":      func(w *workshop) { w.advise("ssl", "deb") },
@@ -262,6 +265,7 @@ func TestWhatCannotBeDerivedSaysWhy(t *testing.T) {
 }
 
 func TestAutomaticDerivingBacksOff(t *testing.T) {
+	soak.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorkshop(t, &core.PatchSpec{Auto: core.AdvisoryHigh, Derive: true})
 		w.lacks = "ssl"
@@ -276,6 +280,7 @@ func TestAutomaticDerivingBacksOff(t *testing.T) {
 }
 
 func TestRollbackFromDerivedArtifactStays(t *testing.T) {
+	soak.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorkshop(t, &core.PatchSpec{Auto: core.AdvisoryHigh, Derive: true})
 		w.advise("ssl", "deb", "2")
@@ -295,6 +300,7 @@ func TestRollbackFromDerivedArtifactStays(t *testing.T) {
 }
 
 func TestCancelStopsDeriving(t *testing.T) {
+	soak.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorkshop(t, nil)
 		w.advise("ssl", "deb", "2")

@@ -34,8 +34,11 @@ const declaration = `service "db" {
   }
   task "rows" {
     when    = "drill"
-    command = ["%[1]s/psql", "postgres://bench@127.0.0.1:%[2]d/postgres", "-c", "select id from noise limit 1"]
-    retries = 3
+    command = ["sh", "-c", <<-END
+      until %[1]s/pg_isready -h 127.0.0.1 -p %[2]d -U bench; do sleep 0.1; done
+      %[1]s/psql postgres://bench@127.0.0.1:%[2]d/postgres -c 'select id from noise limit 1'
+      END
+    ]
   }
   rollout { bake = "0s" }
 }`

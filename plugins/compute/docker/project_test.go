@@ -192,6 +192,7 @@ func TestOnlyListedServicesArePrivileged(t *testing.T) {
 
 // A server that drops root can read a new volume at a path that its image lacks.
 func TestNewVolumeIsReadable(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	needEngine(t)
 	r, dir := newRig(t, engine, ""), t.TempDir()
