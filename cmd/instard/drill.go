@@ -39,7 +39,7 @@ func drillCommand() *cli.Command {
 			&cli.DurationFlag{Name: "max-age", Usage: "also fail if the backup or its data is older; 0: no limit"},
 			&cli.StringFlag{Name: "dir", Value: "/var/lib/instar-drill", Usage: "put the sandbox below `DIR`"},
 			&cli.StringFlag{Name: "memory", Usage: "limit the memory to `SIZE` (default: half of what is available)"},
-			&cli.Float64Flag{Name: "cpu", Usage: "limit the CPU to `N` cores", DefaultText: "three quarters"},
+			&cli.Float64Flag{Name: "cpu", Usage: "limit the CPU to `N` cores", DefaultText: "nine tenths"},
 			&cli.StringFlag{Name: "timeout", Usage: "fail after `DURATION` (default: 2h)"},
 			&cli.BoolFlag{Name: "json", Usage: "print the report as JSON"},
 		},

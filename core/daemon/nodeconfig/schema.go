@@ -246,7 +246,7 @@ type drillsBlock struct {
 	Dir string `hcl:"dir,optional"`
 	// The limit of memory, such as `"4GiB"`. Without it, a drill gets half of what is available when it begins.
 	Memory string `hcl:"memory,optional"`
-	// The limit of CPU, in cores. Without it, a drill gets three quarters of the machine.
+	// The limit of CPU, in cores. Without it, a drill gets nine tenths of the machine.
 	CPU float64 `hcl:"cpu,optional"`
 	// The time after which a drill fails. Without it, that is two hours.
 	Timeout string    `hcl:"timeout,optional"`

@@ -88,6 +88,7 @@ func createGroups(dir string, limits Limits) error {
 			{"memory.limit_in_bytes", memory},
 			{"memory.memsw.limit_in_bytes", memory},
 			{"cpu.cfs_quota_us", quota},
+			{"cpu.shares", "512"},
 			{"cpuset.cpus", get(top, "cpuset.cpus")},
 			{"cpuset.mems", get(top, "cpuset.mems")},
 		} {

@@ -33,12 +33,12 @@ type Config struct {
 	Dir     string        // sandboxes are below it
 	Hide    []string      // directories with live data
 	Memory  int64         // bytes; default: half of what is available at the start
-	CPU     int64         // thousandths of a core; default: three quarters of the machine
+	CPU     int64         // thousandths of a core; default: nine tenths of the machine
 	Timeout time.Duration // default: 2 hours
 }
 
 func (c Config) limits() (sandbox.Limits, error) {
-	limits := sandbox.Limits{Memory: c.Memory, CPU: cmp.Or(c.CPU, int64(runtime.NumCPU())*750)}
+	limits := sandbox.Limits{Memory: c.Memory, CPU: cmp.Or(c.CPU, int64(runtime.NumCPU())*900)}
 	if limits.Memory == 0 {
 		available, err := availableMemory()
 		if err != nil {
