@@ -14,6 +14,7 @@ import (
 	"github.com/instarhq/instar/core/platform/volumedir"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/durable"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 const (
@@ -195,6 +196,11 @@ func (n *Node) deleteTransfers(ctx context.Context, dir volumedir.Dir) {
 		if !n.isAbandoned(n.View(), in) || n.Current(ctx) != nil || !n.isAbandoned(n.View(), in) {
 			continue
 		}
+		if n.mayBeLastData(ctx, in) {
+			n.deleteTransfersLater(ctx, dir)
+			continue
+		}
+
 		n.marks.take(in)
 		if err := durable.RemoveTree(dir.Incoming(in)); err != nil {
 			n.Logger.Warn("cannot delete the copy of a move that has failed", "service", in.Service, "error", err)
@@ -202,20 +208,43 @@ func (n *Node) deleteTransfers(ctx context.Context, dir volumedir.Dir) {
 	}
 }
 
+// mayBeLastData reports whether a failed move has copied all files of a volume that cannot be seen now (I15). They are
+// set aside if its node goes down.
+func (n *Node) mayBeLastData(ctx context.Context, in volumedir.Incoming) bool {
+	view := n.View()
+	move, _ := state.VolumeMoveOf(view, in.Service)
+	vol, _ := state.Volumes.Get(view, core.VolumeID(in.Service, in.Volume))
+	if move.Name != in.Move || move.Ready.IsZero() {
+		return false
+	}
+	return state.HasLostSource(view, &move, core.NodeUnreachable) || vol.Exists() && !n.Replicas.SeesVolume(ctx, &vol)
+}
+
+// deleteTransfersLater repeats deleteTransfers, because no record tells when a volume can be seen again.
+func (n *Node) deleteTransfersLater(ctx context.Context, dir volumedir.Dir) {
+	if n.awaitsSource.Swap(true) {
+		return
+	}
+	n.Go(func() {
+		if retry.Pause(ctx, removeRetry) == nil {
+			n.awaitsSource.Store(false)
+			n.deleteTransfers(ctx, dir)
+		}
+	})
+}
+
 // isAbandoned reports whether the move of a directory has failed. One from before a restore of the cluster may have
 // succeeded, whatever the store says.
 func (n *Node) isAbandoned(view *state.View, in volumedir.Incoming) bool {
 	move, _ := state.VolumeMoveOf(view, in.Service)
 	vol, _ := state.Volumes.Get(view, core.VolumeID(in.Service, in.Volume))
-	if move.Name == in.Move && state.HasLostSource(view, &move, core.NodeUnreachable) {
-		return false // it is set aside unless that node returns
-	}
 	return strings.HasPrefix(in.Move, fmt.Sprint(state.Generation(view), "-")) && vol.Arrives != in.Move &&
 		(move.Name != in.Move || move.State == core.VolumeFailed) && !n.runsVolumeJob(move.Service, in.Move)
 }
 
 // Replicas has this node's copies of other nodes' volumes; core/node/volumes/replica implements it.
 type Replicas interface {
+	SeesVolume(ctx context.Context, vol *core.Volume) bool
 	CatchUp(ctx context.Context, replica *core.VolumeReplica) error
 	Reserve(ctx context.Context, replica *core.VolumeReplica, m *core.VolumeMove) (taken time.Time, err error)
 }

@@ -61,6 +61,7 @@ type Node struct {
 	createSync     sync.Mutex  // serialises createVolume
 	adopting       keyed.Mutex // by the id of a volume, while its original is copied
 	marks          marks
+	awaitsSource   atomic.Bool                          // deleteTransfers will be repeated
 	sourceSync     sync.Mutex                           // serialises the checks of the sources of volumes
 	sourceProblems atomic.Pointer[[]core.VolumeProblem] // nil: not checked yet
 }

@@ -41,6 +41,13 @@ func (n *Node) judge(ctx context.Context, r state.Reader, id string, data keep.D
 	return keep.Decide(data, facts, seen)
 }
 
+// SeesVolume reports whether the node of a volume answers that it has its directory.
+func (n *Node) SeesVolume(ctx context.Context, vol *core.Volume) bool {
+	ctx, cancel := context.WithTimeout(ctx, evidenceTimeout)
+	defer cancel()
+	return n.lookForVolume(ctx, n.cfg.State.View(), vol).Presence == keep.Present
+}
+
 // lookForVolume asks the node of a volume for its directory.
 func (n *Node) lookForVolume(ctx context.Context, r state.Reader, vol *core.Volume) keep.Seen {
 	if state.WhyUnavailable(r, vol.Node, core.NodeDown) != "" {
