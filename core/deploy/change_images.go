@@ -44,7 +44,8 @@ func describeImages(ctx context.Context, a *attempt) error {
 			known[key] = image
 			group.Go(func() {
 				var err error
-				if *image, err = images.DescribeImage(ctx, s.Compute, s.Artifact); err != nil {
+				*image, err = images.DescribeImage(ctx, s.Compute, s.Artifact)
+				if err != nil {
 					*image = core.Image{Unknown: err.Error()}
 				}
 			})

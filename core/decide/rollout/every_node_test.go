@@ -32,7 +32,8 @@ func everyNodeWorld() *world {
 	for revision := 1; revision <= 8; revision++ {
 		s := specOf("web")
 		s.Rollout.KeepPrevious, w.specs[revision] = 0, s
-		if s.EveryNode = revision <= 5; s.EveryNode || revision == 7 {
+		s.EveryNode = revision <= 5
+		if s.EveryNode || revision == 7 {
 			s.Rollout.Strategy, s.Rollout.MaxSurge, s.Rollout.MaxUnavailable = core.StrategyRolling, "0", "1"
 		}
 	}

@@ -76,7 +76,8 @@ func chooseInstance(r state.Reader, service, named string) (chosen core.Instance
 		if !isMeant || !answers || inst.Status.Phase != core.InstanceRunning {
 			continue
 		}
-		if chosen = inst.Instance; inst.Status.Healthy {
+		chosen = inst.Instance
+		if inst.Status.Healthy {
 			break
 		}
 	}

@@ -74,7 +74,8 @@ func (t *target) imageConfig(ctx context.Context, a sdk.Artifact) (none ocispec.
 			return config, unread
 		}
 		// Only the engine may reach the image, for example through a mirror.
-		if name, err = t.fetch(ctx, a, nil); err != nil {
+		name, err = t.fetch(ctx, a, nil)
+		if err != nil {
 			return none, unread
 		}
 	}

@@ -35,11 +35,13 @@ func (t *target) FindVolume(ctx context.Context, query sdk.VolumeQuery) (sdk.Fou
 
 	data := sdk.FoundVolume{Source: query.Source}
 	if data.Source == "" {
-		if data.Source, err = mountedSource(others, query); err != nil {
+		data.Source, err = mountedSource(others, query)
+		if err != nil {
 			return sdk.FoundVolume{}, err
 		}
 	}
-	if data.Dir, err = t.directoryOf(ctx, data.Source); err != nil {
+	data.Dir, err = t.directoryOf(ctx, data.Source)
+	if err != nil {
 		return sdk.FoundVolume{}, err
 	}
 

@@ -33,7 +33,8 @@ func (r Registry) Config(image digest.Digest, platform ocispec.Platform) (ocispe
 			err := json.Unmarshal(data, &config)
 			return config.Config, err
 		}
-		if at, err = p.descend(at, &doc, platform); err != nil {
+		at, err = p.descend(at, &doc, platform)
+		if err != nil {
 			return ocispec.ImageConfig{}, err
 		}
 	}
