@@ -12,12 +12,17 @@ import (
 
 type computeClient struct {
 	driverClient
-	compute driverv1.ComputeServiceClient
+	compute   driverv1.ComputeServiceClient
+	container driverv1.ContainerServiceClient
 }
 
 // NewCompute returns a client of the compute driver at the other end of conn.
 func NewCompute(conn grpc.ClientConnInterface) sdk.Compute {
-	return &computeClient{driverClient{driverv1.NewDriverServiceClient(conn)}, driverv1.NewComputeServiceClient(conn)}
+	return &computeClient{
+		driverClient{driverv1.NewDriverServiceClient(conn)},
+		driverv1.NewComputeServiceClient(conn),
+		driverv1.NewContainerServiceClient(conn),
+	}
 }
 
 // Resolve implements sdk.Compute.
@@ -117,6 +122,7 @@ func (c *computeClient) Prune(ctx context.Context, keep []string) (int64, error)
 
 type computeServer struct {
 	driverv1.UnimplementedComputeServiceServer
+	driverv1.UnimplementedContainerServiceServer
 	impl sdk.Compute
 }
 

@@ -16,7 +16,7 @@ func (c *computeClient) Exec(
 ) (int, error) {
 	call, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := c.compute.Exec(call)
+	stream, err := c.container.Exec(call)
 	if err != nil {
 		return 0, fromStatus(ctx, err)
 	}
@@ -49,7 +49,7 @@ func (c *computeClient) Exec(
 }
 
 // sendInput passes the input of a command to the driver. If that fails, Recv returns the cause.
-func sendInput(ctx context.Context, stream driverv1.ComputeService_ExecClient, in <-chan sdk.TerminalInput) {
+func sendInput(ctx context.Context, stream driverv1.ContainerService_ExecClient, in <-chan sdk.TerminalInput) {
 	for {
 		select {
 		case input, open := <-in:
@@ -65,8 +65,8 @@ func sendInput(ctx context.Context, stream driverv1.ComputeService_ExecClient, i
 	}
 }
 
-// Exec answers driverv1.ComputeService.
-func (s *computeServer) Exec(stream driverv1.ComputeService_ExecServer) error {
+// Exec answers driverv1.ContainerService.
+func (s *computeServer) Exec(stream driverv1.ContainerService_ExecServer) error {
 	ctx := stream.Context()
 	executor, ok := s.impl.(sdk.Executor)
 	if !ok {
@@ -90,7 +90,7 @@ func (s *computeServer) Exec(stream driverv1.ComputeService_ExecServer) error {
 }
 
 // receiveInput closes in only when the caller says so: a command must not mistake a part of its input for the whole.
-func receiveInput(stream driverv1.ComputeService_ExecServer, in chan<- sdk.TerminalInput) {
+func receiveInput(stream driverv1.ContainerService_ExecServer, in chan<- sdk.TerminalInput) {
 	for {
 		m, err := stream.Recv()
 		if err != nil {
@@ -111,7 +111,7 @@ func receiveInput(stream driverv1.ComputeService_ExecServer, in chan<- sdk.Termi
 
 // execWriter sends one output stream of a command.
 type execWriter struct {
-	stream driverv1.ComputeService_ExecServer
+	stream driverv1.ContainerService_ExecServer
 	stderr bool
 }
 

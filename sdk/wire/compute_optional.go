@@ -282,14 +282,14 @@ func (s *computeServer) RunHealthCommand(
 
 // DescribeImage implements sdk.ImageDescriber.
 func (c *computeClient) DescribeImage(ctx context.Context, artifact sdk.Artifact) (sdk.Image, error) {
-	resp, err := c.compute.DescribeImage(ctx, &driverv1.DescribeImageRequest{Artifact: artifactToWire(artifact)})
+	resp, err := c.container.DescribeImage(ctx, &driverv1.DescribeImageRequest{Artifact: artifactToWire(artifact)})
 	port := func(number int32) int { return int(number) }
 	return sdk.Image{
 		TCPPorts: each(resp.GetTcpPorts(), port), UDPPorts: each(resp.GetUdpPorts(), port), Volumes: resp.GetVolumes(),
 	}, fromStatus(ctx, err)
 }
 
-// DescribeImage answers driverv1.ComputeService.
+// DescribeImage answers driverv1.ContainerService.
 func (s *computeServer) DescribeImage(
 	ctx context.Context, req *driverv1.DescribeImageRequest,
 ) (*driverv1.DescribeImageResponse, error) {
@@ -307,7 +307,7 @@ func (s *computeServer) DescribeImage(
 
 // FindVolume implements sdk.VolumeFinder.
 func (c *computeClient) FindVolume(ctx context.Context, query sdk.VolumeQuery) (sdk.FoundVolume, error) {
-	resp, err := c.compute.FindVolume(ctx, &driverv1.FindVolumeRequest{
+	resp, err := c.container.FindVolume(ctx, &driverv1.FindVolumeRequest{
 		Source: query.Source, Project: query.Project, Service: query.Service, Path: query.Path,
 	})
 	writers := each(resp.GetWriters(), func(w *driverv1.VolumeWriter) sdk.VolumeWriter {
@@ -316,7 +316,7 @@ func (c *computeClient) FindVolume(ctx context.Context, query sdk.VolumeQuery) (
 	return sdk.FoundVolume{Source: resp.GetSource(), Dir: resp.GetDir(), Writers: writers}, fromStatus(ctx, err)
 }
 
-// FindVolume answers driverv1.ComputeService.
+// FindVolume answers driverv1.ContainerService.
 func (s *computeServer) FindVolume(
 	ctx context.Context, req *driverv1.FindVolumeRequest,
 ) (*driverv1.FindVolumeResponse, error) {

@@ -36,6 +36,7 @@ func Register(server grpc.ServiceRegistrar, driver sdk.Driver) error {
 	switch impl := driver.(type) {
 	case sdk.Compute:
 		driverv1.RegisterComputeServiceServer(server, &computeServer{impl: impl})
+		driverv1.RegisterContainerServiceServer(server, &computeServer{impl: impl})
 	case sdk.Traffic:
 		driverv1.RegisterTrafficServiceServer(server, &trafficServer{impl: impl})
 	case sdk.Metrics:

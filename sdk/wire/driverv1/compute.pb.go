@@ -3554,7 +3554,7 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\fEvidenceKind\x12\x1d\n" +
 	"\x19EVIDENCE_KIND_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17EVIDENCE_KIND_SIGNATURE\x10\x01\x12\x16\n" +
-	"\x12EVIDENCE_KIND_BILL\x10\x022\xbd\r\n" +
+	"\x12EVIDENCE_KIND_BILL\x10\x022\xb7\v\n" +
 	"\x0eComputeService\x12N\n" +
 	"\aResolve\x12 .instar.driver.v1.ResolveRequest\x1a!.instar.driver.v1.ResolveResponse\x12J\n" +
 	"\x05Fetch\x12\x1e.instar.driver.v1.FetchRequest\x1a\x1f.instar.driver.v1.FetchResponse0\x01\x12K\n" +
@@ -3572,7 +3572,8 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\fFindEvidence\x12%.instar.driver.v1.FindEvidenceRequest\x1a&.instar.driver.v1.FindEvidenceResponse0\x01\x12]\n" +
 	"\fListVersions\x12%.instar.driver.v1.ListVersionsRequest\x1a&.instar.driver.v1.ListVersionsResponse\x12`\n" +
 	"\rCheckWorkload\x12&.instar.driver.v1.CheckWorkloadRequest\x1a'.instar.driver.v1.CheckWorkloadResponse\x12i\n" +
-	"\x10RunHealthCommand\x12).instar.driver.v1.RunHealthCommandRequest\x1a*.instar.driver.v1.RunHealthCommandResponse\x12`\n" +
+	"\x10RunHealthCommand\x12).instar.driver.v1.RunHealthCommandRequest\x1a*.instar.driver.v1.RunHealthCommandResponse2\x98\x02\n" +
+	"\x10ContainerService\x12`\n" +
 	"\rDescribeImage\x12&.instar.driver.v1.DescribeImageRequest\x1a'.instar.driver.v1.DescribeImageResponse\x12W\n" +
 	"\n" +
 	"FindVolume\x12#.instar.driver.v1.FindVolumeRequest\x1a$.instar.driver.v1.FindVolumeResponse\x12I\n" +
@@ -3709,9 +3710,9 @@ var file_instar_driver_v1_compute_proto_depIdxs = []int32{
 	39, // 52: instar.driver.v1.ComputeService.ListVersions:input_type -> instar.driver.v1.ListVersionsRequest
 	41, // 53: instar.driver.v1.ComputeService.CheckWorkload:input_type -> instar.driver.v1.CheckWorkloadRequest
 	43, // 54: instar.driver.v1.ComputeService.RunHealthCommand:input_type -> instar.driver.v1.RunHealthCommandRequest
-	45, // 55: instar.driver.v1.ComputeService.DescribeImage:input_type -> instar.driver.v1.DescribeImageRequest
-	47, // 56: instar.driver.v1.ComputeService.FindVolume:input_type -> instar.driver.v1.FindVolumeRequest
-	50, // 57: instar.driver.v1.ComputeService.Exec:input_type -> instar.driver.v1.ExecRequest
+	45, // 55: instar.driver.v1.ContainerService.DescribeImage:input_type -> instar.driver.v1.DescribeImageRequest
+	47, // 56: instar.driver.v1.ContainerService.FindVolume:input_type -> instar.driver.v1.FindVolumeRequest
+	50, // 57: instar.driver.v1.ContainerService.Exec:input_type -> instar.driver.v1.ExecRequest
 	11, // 58: instar.driver.v1.ComputeService.Resolve:output_type -> instar.driver.v1.ResolveResponse
 	13, // 59: instar.driver.v1.ComputeService.Fetch:output_type -> instar.driver.v1.FetchResponse
 	17, // 60: instar.driver.v1.ComputeService.Create:output_type -> instar.driver.v1.CreateResponse
@@ -3729,9 +3730,9 @@ var file_instar_driver_v1_compute_proto_depIdxs = []int32{
 	40, // 72: instar.driver.v1.ComputeService.ListVersions:output_type -> instar.driver.v1.ListVersionsResponse
 	42, // 73: instar.driver.v1.ComputeService.CheckWorkload:output_type -> instar.driver.v1.CheckWorkloadResponse
 	44, // 74: instar.driver.v1.ComputeService.RunHealthCommand:output_type -> instar.driver.v1.RunHealthCommandResponse
-	46, // 75: instar.driver.v1.ComputeService.DescribeImage:output_type -> instar.driver.v1.DescribeImageResponse
-	48, // 76: instar.driver.v1.ComputeService.FindVolume:output_type -> instar.driver.v1.FindVolumeResponse
-	51, // 77: instar.driver.v1.ComputeService.Exec:output_type -> instar.driver.v1.ExecResponse
+	46, // 75: instar.driver.v1.ContainerService.DescribeImage:output_type -> instar.driver.v1.DescribeImageResponse
+	48, // 76: instar.driver.v1.ContainerService.FindVolume:output_type -> instar.driver.v1.FindVolumeResponse
+	51, // 77: instar.driver.v1.ContainerService.Exec:output_type -> instar.driver.v1.ExecResponse
 	58, // [58:78] is the sub-list for method output_type
 	38, // [38:58] is the sub-list for method input_type
 	38, // [38:38] is the sub-list for extension type_name
@@ -3753,7 +3754,7 @@ func file_instar_driver_v1_compute_proto_init() {
 			NumEnums:      2,
 			NumMessages:   54,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_instar_driver_v1_compute_proto_goTypes,
 		DependencyIndexes: file_instar_driver_v1_compute_proto_depIdxs,

@@ -36,9 +36,6 @@ const (
 	ComputeService_ListVersions_FullMethodName     = "/instar.driver.v1.ComputeService/ListVersions"
 	ComputeService_CheckWorkload_FullMethodName    = "/instar.driver.v1.ComputeService/CheckWorkload"
 	ComputeService_RunHealthCommand_FullMethodName = "/instar.driver.v1.ComputeService/RunHealthCommand"
-	ComputeService_DescribeImage_FullMethodName    = "/instar.driver.v1.ComputeService/DescribeImage"
-	ComputeService_FindVolume_FullMethodName       = "/instar.driver.v1.ComputeService/FindVolume"
-	ComputeService_Exec_FullMethodName             = "/instar.driver.v1.ComputeService/Exec"
 )
 
 // ComputeServiceClient is the client API for ComputeService service.
@@ -149,23 +146,6 @@ type ComputeServiceClient interface {
 	// Errors: NOT_FOUND if the instance does not run; UNAVAILABLE if the backend is down. After an error, the daemon keeps
 	// its verdict about the instance.
 	RunHealthCommand(ctx context.Context, in *RunHealthCommandRequest, opts ...grpc.CallOption) (*RunHealthCommandResponse, error)
-	// DescribeImage reads the ports and volumes that a pinned artifact declares, without fetching its content. Only with
-	// capability "images". Limit: 5 min.
-	//
-	// Errors: NOT_FOUND if neither the target nor the source has the artifact; UNAVAILABLE if one does not answer.
-	DescribeImage(ctx context.Context, in *DescribeImageRequest, opts ...grpc.CallOption) (*DescribeImageResponse, error)
-	// FindVolume finds existing data, and the containers that can write to it and are no instances of the target. It
-	// changes nothing. Only with capability "find-volumes". Limit: 30 s.
-	//
-	// Errors: NOT_FOUND if the data does not exist; UNAVAILABLE if the backend does not answer.
-	FindVolume(ctx context.Context, in *FindVolumeRequest, opts ...grpc.CallOption) (*FindVolumeResponse, error)
-	// Exec runs a command in a running instance, with the files and the environment of its program. Without a terminal all
-	// bytes pass unchanged. If the call is cancelled, the driver kills the command if it can. The command itself is not
-	// drift, but the next Inspect reports what it has changed in the instance. Only with capability "exec".
-	//
-	// Errors: NOT_FOUND if the instance does not run; INVALID_CONFIG at "command" if that is empty; UNAVAILABLE if the
-	// backend is down.
-	Exec(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ExecRequest, ExecResponse], error)
 }
 
 type computeServiceClient struct {
@@ -406,39 +386,6 @@ func (c *computeServiceClient) RunHealthCommand(ctx context.Context, in *RunHeal
 	return out, nil
 }
 
-func (c *computeServiceClient) DescribeImage(ctx context.Context, in *DescribeImageRequest, opts ...grpc.CallOption) (*DescribeImageResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(DescribeImageResponse)
-	err := c.cc.Invoke(ctx, ComputeService_DescribeImage_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *computeServiceClient) FindVolume(ctx context.Context, in *FindVolumeRequest, opts ...grpc.CallOption) (*FindVolumeResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(FindVolumeResponse)
-	err := c.cc.Invoke(ctx, ComputeService_FindVolume_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *computeServiceClient) Exec(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ExecRequest, ExecResponse], error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &ComputeService_ServiceDesc.Streams[8], ComputeService_Exec_FullMethodName, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	x := &grpc.GenericClientStream[ExecRequest, ExecResponse]{ClientStream: stream}
-	return x, nil
-}
-
-// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type ComputeService_ExecClient = grpc.BidiStreamingClient[ExecRequest, ExecResponse]
-
 // ComputeServiceServer is the server API for ComputeService service.
 // All implementations must embed UnimplementedComputeServiceServer
 // for forward compatibility.
@@ -547,23 +494,6 @@ type ComputeServiceServer interface {
 	// Errors: NOT_FOUND if the instance does not run; UNAVAILABLE if the backend is down. After an error, the daemon keeps
 	// its verdict about the instance.
 	RunHealthCommand(context.Context, *RunHealthCommandRequest) (*RunHealthCommandResponse, error)
-	// DescribeImage reads the ports and volumes that a pinned artifact declares, without fetching its content. Only with
-	// capability "images". Limit: 5 min.
-	//
-	// Errors: NOT_FOUND if neither the target nor the source has the artifact; UNAVAILABLE if one does not answer.
-	DescribeImage(context.Context, *DescribeImageRequest) (*DescribeImageResponse, error)
-	// FindVolume finds existing data, and the containers that can write to it and are no instances of the target. It
-	// changes nothing. Only with capability "find-volumes". Limit: 30 s.
-	//
-	// Errors: NOT_FOUND if the data does not exist; UNAVAILABLE if the backend does not answer.
-	FindVolume(context.Context, *FindVolumeRequest) (*FindVolumeResponse, error)
-	// Exec runs a command in a running instance, with the files and the environment of its program. Without a terminal all
-	// bytes pass unchanged. If the call is cancelled, the driver kills the command if it can. The command itself is not
-	// drift, but the next Inspect reports what it has changed in the instance. Only with capability "exec".
-	//
-	// Errors: NOT_FOUND if the instance does not run; INVALID_CONFIG at "command" if that is empty; UNAVAILABLE if the
-	// backend is down.
-	Exec(grpc.BidiStreamingServer[ExecRequest, ExecResponse]) error
 	mustEmbedUnimplementedComputeServiceServer()
 }
 
@@ -624,15 +554,6 @@ func (UnimplementedComputeServiceServer) CheckWorkload(context.Context, *CheckWo
 }
 func (UnimplementedComputeServiceServer) RunHealthCommand(context.Context, *RunHealthCommandRequest) (*RunHealthCommandResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RunHealthCommand not implemented")
-}
-func (UnimplementedComputeServiceServer) DescribeImage(context.Context, *DescribeImageRequest) (*DescribeImageResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method DescribeImage not implemented")
-}
-func (UnimplementedComputeServiceServer) FindVolume(context.Context, *FindVolumeRequest) (*FindVolumeResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method FindVolume not implemented")
-}
-func (UnimplementedComputeServiceServer) Exec(grpc.BidiStreamingServer[ExecRequest, ExecResponse]) error {
-	return status.Error(codes.Unimplemented, "method Exec not implemented")
 }
 func (UnimplementedComputeServiceServer) mustEmbedUnimplementedComputeServiceServer() {}
 func (UnimplementedComputeServiceServer) testEmbeddedByValue()                        {}
@@ -897,49 +818,6 @@ func _ComputeService_RunHealthCommand_Handler(srv interface{}, ctx context.Conte
 	return interceptor(ctx, in, info, handler)
 }
 
-func _ComputeService_DescribeImage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(DescribeImageRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(ComputeServiceServer).DescribeImage(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: ComputeService_DescribeImage_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ComputeServiceServer).DescribeImage(ctx, req.(*DescribeImageRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _ComputeService_FindVolume_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(FindVolumeRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(ComputeServiceServer).FindVolume(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: ComputeService_FindVolume_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ComputeServiceServer).FindVolume(ctx, req.(*FindVolumeRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _ComputeService_Exec_Handler(srv interface{}, stream grpc.ServerStream) error {
-	return srv.(ComputeServiceServer).Exec(&grpc.GenericServerStream[ExecRequest, ExecResponse]{ServerStream: stream})
-}
-
-// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type ComputeService_ExecServer = grpc.BidiStreamingServer[ExecRequest, ExecResponse]
-
 // ComputeService_ServiceDesc is the grpc.ServiceDesc for ComputeService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -982,14 +860,6 @@ var ComputeService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RunHealthCommand",
 			Handler:    _ComputeService_RunHealthCommand_Handler,
-		},
-		{
-			MethodName: "DescribeImage",
-			Handler:    _ComputeService_DescribeImage_Handler,
-		},
-		{
-			MethodName: "FindVolume",
-			Handler:    _ComputeService_FindVolume_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{
@@ -1034,9 +904,210 @@ var ComputeService_ServiceDesc = grpc.ServiceDesc{
 			Handler:       _ComputeService_FindEvidence_Handler,
 			ServerStreams: true,
 		},
+	},
+	Metadata: "instar/driver/v1/compute.proto",
+}
+
+const (
+	ContainerService_DescribeImage_FullMethodName = "/instar.driver.v1.ContainerService/DescribeImage"
+	ContainerService_FindVolume_FullMethodName    = "/instar.driver.v1.ContainerService/FindVolume"
+	ContainerService_Exec_FullMethodName          = "/instar.driver.v1.ContainerService/Exec"
+)
+
+// ContainerServiceClient is the client API for ContainerService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// ContainerService has further optional methods of a compute driver. A driver without their capabilities need not serve
+// it.
+type ContainerServiceClient interface {
+	// DescribeImage reads the ports and volumes that a pinned artifact declares, without fetching its content. Only with
+	// capability "images". Limit: 5 min.
+	//
+	// Errors: NOT_FOUND if neither the target nor the source has the artifact; UNAVAILABLE if one does not answer.
+	DescribeImage(ctx context.Context, in *DescribeImageRequest, opts ...grpc.CallOption) (*DescribeImageResponse, error)
+	// FindVolume finds existing data, and the containers that can write to it and are no instances of the target. It
+	// changes nothing. Only with capability "find-volumes". Limit: 30 s.
+	//
+	// Errors: NOT_FOUND if the data does not exist; UNAVAILABLE if the backend does not answer.
+	FindVolume(ctx context.Context, in *FindVolumeRequest, opts ...grpc.CallOption) (*FindVolumeResponse, error)
+	// Exec runs a command in a running instance, with the files and the environment of its program. Without a terminal all
+	// bytes pass unchanged. If the call is cancelled, the driver kills the command if it can. The command itself is not
+	// drift, but the next Inspect reports what it has changed in the instance. Only with capability "exec".
+	//
+	// Errors: NOT_FOUND if the instance does not run; INVALID_CONFIG at "command" if that is empty; UNAVAILABLE if the
+	// backend is down.
+	Exec(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ExecRequest, ExecResponse], error)
+}
+
+type containerServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewContainerServiceClient(cc grpc.ClientConnInterface) ContainerServiceClient {
+	return &containerServiceClient{cc}
+}
+
+func (c *containerServiceClient) DescribeImage(ctx context.Context, in *DescribeImageRequest, opts ...grpc.CallOption) (*DescribeImageResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DescribeImageResponse)
+	err := c.cc.Invoke(ctx, ContainerService_DescribeImage_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *containerServiceClient) FindVolume(ctx context.Context, in *FindVolumeRequest, opts ...grpc.CallOption) (*FindVolumeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FindVolumeResponse)
+	err := c.cc.Invoke(ctx, ContainerService_FindVolume_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *containerServiceClient) Exec(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ExecRequest, ExecResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &ContainerService_ServiceDesc.Streams[0], ContainerService_Exec_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ExecRequest, ExecResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ContainerService_ExecClient = grpc.BidiStreamingClient[ExecRequest, ExecResponse]
+
+// ContainerServiceServer is the server API for ContainerService service.
+// All implementations must embed UnimplementedContainerServiceServer
+// for forward compatibility.
+//
+// ContainerService has further optional methods of a compute driver. A driver without their capabilities need not serve
+// it.
+type ContainerServiceServer interface {
+	// DescribeImage reads the ports and volumes that a pinned artifact declares, without fetching its content. Only with
+	// capability "images". Limit: 5 min.
+	//
+	// Errors: NOT_FOUND if neither the target nor the source has the artifact; UNAVAILABLE if one does not answer.
+	DescribeImage(context.Context, *DescribeImageRequest) (*DescribeImageResponse, error)
+	// FindVolume finds existing data, and the containers that can write to it and are no instances of the target. It
+	// changes nothing. Only with capability "find-volumes". Limit: 30 s.
+	//
+	// Errors: NOT_FOUND if the data does not exist; UNAVAILABLE if the backend does not answer.
+	FindVolume(context.Context, *FindVolumeRequest) (*FindVolumeResponse, error)
+	// Exec runs a command in a running instance, with the files and the environment of its program. Without a terminal all
+	// bytes pass unchanged. If the call is cancelled, the driver kills the command if it can. The command itself is not
+	// drift, but the next Inspect reports what it has changed in the instance. Only with capability "exec".
+	//
+	// Errors: NOT_FOUND if the instance does not run; INVALID_CONFIG at "command" if that is empty; UNAVAILABLE if the
+	// backend is down.
+	Exec(grpc.BidiStreamingServer[ExecRequest, ExecResponse]) error
+	mustEmbedUnimplementedContainerServiceServer()
+}
+
+// UnimplementedContainerServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedContainerServiceServer struct{}
+
+func (UnimplementedContainerServiceServer) DescribeImage(context.Context, *DescribeImageRequest) (*DescribeImageResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DescribeImage not implemented")
+}
+func (UnimplementedContainerServiceServer) FindVolume(context.Context, *FindVolumeRequest) (*FindVolumeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FindVolume not implemented")
+}
+func (UnimplementedContainerServiceServer) Exec(grpc.BidiStreamingServer[ExecRequest, ExecResponse]) error {
+	return status.Error(codes.Unimplemented, "method Exec not implemented")
+}
+func (UnimplementedContainerServiceServer) mustEmbedUnimplementedContainerServiceServer() {}
+func (UnimplementedContainerServiceServer) testEmbeddedByValue()                          {}
+
+// UnsafeContainerServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to ContainerServiceServer will
+// result in compilation errors.
+type UnsafeContainerServiceServer interface {
+	mustEmbedUnimplementedContainerServiceServer()
+}
+
+func RegisterContainerServiceServer(s grpc.ServiceRegistrar, srv ContainerServiceServer) {
+	// If the following call panics, it indicates UnimplementedContainerServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&ContainerService_ServiceDesc, srv)
+}
+
+func _ContainerService_DescribeImage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DescribeImageRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ContainerServiceServer).DescribeImage(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ContainerService_DescribeImage_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ContainerServiceServer).DescribeImage(ctx, req.(*DescribeImageRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ContainerService_FindVolume_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindVolumeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ContainerServiceServer).FindVolume(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ContainerService_FindVolume_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ContainerServiceServer).FindVolume(ctx, req.(*FindVolumeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ContainerService_Exec_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(ContainerServiceServer).Exec(&grpc.GenericServerStream[ExecRequest, ExecResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ContainerService_ExecServer = grpc.BidiStreamingServer[ExecRequest, ExecResponse]
+
+// ContainerService_ServiceDesc is the grpc.ServiceDesc for ContainerService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var ContainerService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "instar.driver.v1.ContainerService",
+	HandlerType: (*ContainerServiceServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "DescribeImage",
+			Handler:    _ContainerService_DescribeImage_Handler,
+		},
+		{
+			MethodName: "FindVolume",
+			Handler:    _ContainerService_FindVolume_Handler,
+		},
+	},
+	Streams: []grpc.StreamDesc{
 		{
 			StreamName:    "Exec",
-			Handler:       _ComputeService_Exec_Handler,
+			Handler:       _ContainerService_Exec_Handler,
 			ServerStreams: true,
 			ClientStreams: true,
 		},
