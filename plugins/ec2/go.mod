@@ -10,7 +10,7 @@ require (
 	github.com/aws/aws-sdk-go-v2/service/ec2 v1.329.0
 	github.com/aws/aws-sdk-go-v2/service/s3 v1.111.0
 	github.com/aws/smithy-go v1.28.1
-	github.com/instarhq/instar/sdk v0.0.0-20261230120607-5071f58b4698
+	github.com/instarhq/instar/sdk v0.0.0-20261230141721-13824c85411c
 	github.com/zclconf/go-cty v1.20.0
 )
 
