@@ -12,6 +12,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/volumedir"
 	"github.com/instarhq/instar/core/platform/volumedir/volumedirtest"
+	"github.com/instarhq/instar/e2e/need"
 )
 
 func agree() error { return nil }
@@ -46,10 +47,9 @@ func TestAdoptedVolumeIsWholeOrMissing(t *testing.T) {
 }
 
 func TestAdoptionOnAFullDiskLeavesNothing(t *testing.T) {
+	need.Root(t)
 	original, disk := t.TempDir(), t.TempDir()
-	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=1m"); err != nil {
-		t.Skip("mounting needs root:", err)
-	}
+	must(t, syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=1m"))
 	t.Cleanup(func() { must(t, syscall.Unmount(disk, 0)) })
 	must(t, os.WriteFile(filepath.Join(original, "large"), make([]byte, 2<<20), 0o600))
 
