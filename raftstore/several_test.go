@@ -128,6 +128,12 @@ func TestMembership(t *testing.T) {
 
 	c.stop("n3")
 	moved := c.start("n3", true)
+	// hashicorp/raft logs the address of a broken pipeline without its lock. A new leader has no pipeline to n3.
+	old := c.leader("n3")
+	waittest.Until(t, "another node leads", func() bool {
+		_ = old.TransferLeadership(t.Context(), map[string]string{"n1": "n2", "n2": "n1"}[old.Node()])
+		return !old.IsLeader()
+	})
 	if err := c.leader("n3").SetAddress(t.Context(), "n3", c.network.raft["n3"]); err != nil {
 		t.Fatal(err)
 	}
