@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -65,6 +66,24 @@ func TestPullWhileHardLinksChange(t *testing.T) {
 			p.pullExactly(t, mark)
 		})
 	}
+}
+
+func TestPullRepeatsWhatAChangeHasBroken(t *testing.T) {
+	p := newPair(t)
+	source := &volumedirtest.Tree{T: t, Dir: p.from}
+	source.Write("large", noise(4<<20))
+
+	var once sync.Once
+	_, err := transfer.Pull(t.Context(), p.dial, p.to, volumedir.Mark{}, func(received int64) {
+		if received > 1<<20 {
+			once.Do(func() {
+				source.Write("new", "content")
+				_ = p.conn.Close()
+			})
+		}
+	})
+	must(t, err)
+	volumedirtest.RequireEqual(t, p.from, p.to)
 }
 
 func TestPullEndsASilentRsync(t *testing.T) {

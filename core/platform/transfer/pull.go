@@ -71,10 +71,18 @@ func (p *puller) pull(ctx context.Context, to string, since volumedir.Mark) (nex
 		return volumedir.Mark{}, err
 	}
 	defer func() { _ = p.target.Close() }() // only read
-	// The second attempt is for a change that was too close to the first fingerprint to alter a ctime.
+
+	// The second attempt is for a change that has ended the source's rsync, or that was too close to the first
+	// fingerprint to alter a ctime.
 	for range 2 {
-		next, err = p.copyOnce(ctx, since)
-		if !isIncomplete(err) {
+		var before answer
+		before, err = p.ask(ctx, []byte{askFingerprint}, nil)
+		if err != nil {
+			break
+		}
+		next, err = p.copyOnce(ctx, since, before)
+		isBrokenByChange := exitStatus(err) == exitStream && p.hasChanged(ctx, before)
+		if !isIncomplete(err) && !isBrokenByChange {
 			break
 		}
 	}
@@ -89,11 +97,7 @@ func (p *puller) pull(ctx context.Context, to string, since volumedir.Mark) (nex
 
 // copyOnce copies the changed files, and then the tree. rsync has the same exit status for a file that changes under
 // it and for one that it cannot copy. So files may be left out only if the source has changed meanwhile.
-func (p *puller) copyOnce(ctx context.Context, since volumedir.Mark) (volumedir.Mark, error) {
-	before, err := p.ask(ctx, []byte{askFingerprint}, nil)
-	if err != nil {
-		return since, err
-	}
+func (p *puller) copyOnce(ctx context.Context, since volumedir.Mark, before answer) (volumedir.Mark, error) {
 	if err := prepareTarget(ctx, p.target.Name()); err != nil {
 		return since, err
 	}
@@ -108,18 +112,23 @@ func (p *puller) copyOnce(ctx context.Context, since volumedir.Mark) (volumedir.
 	if p.isAhead {
 		options = append(options, fmt.Sprint("--max-size=", largeFile))
 	}
-	err = p.runRsync(ctx, nil, options...)
+	err := p.runRsync(ctx, nil, options...)
 	switch {
 	case isIncomplete(err):
 		incomplete = err
 	case err != nil || incomplete == nil:
 		return next, err
 	}
-	after, err := p.ask(ctx, []byte{askFingerprint}, nil)
-	if err == nil && after.Fingerprint == before.Fingerprint {
-		err = incomplete
+	if p.hasChanged(ctx, before) {
+		return next, nil
 	}
-	return next, err
+	return next, incomplete
+}
+
+// hasChanged reports whether the source answers with another fingerprint than before.
+func (p *puller) hasChanged(ctx context.Context, before answer) bool {
+	after, err := p.ask(ctx, []byte{askFingerprint}, nil)
+	return err == nil && after.Fingerprint != before.Fingerprint
 }
 
 // copyChanged copies the files that have changed since a mark, whatever their sizes and mtimes are.

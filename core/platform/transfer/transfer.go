@@ -60,6 +60,10 @@ const (
 	exitVanished = 24
 )
 
+// exitStream is the exit status of rsync after its connection has ended early. A source that exits with exitProtocol
+// does not always tell the target.
+const exitStream = 12
+
 // Check returns an error if this node has no rsync that Pull and Serve can use.
 func Check() error {
 	const remedy = "install the package rsync, version 3.1.3 or newer"
