@@ -24,8 +24,11 @@ func (f *Facts) ofBackups() []core.Risk {
 }
 
 func (f *Facts) age(since time.Time) core.Duration {
-	return core.Duration(max(0, f.Now.Sub(since).Round(time.Second)))
+	return core.Duration(max(0, roundUp(f.Now.Sub(since))))
 }
+
+// roundUp returns whole seconds, so that no data looks newer than it is.
+func roundUp(age time.Duration) time.Duration { return (age + time.Second - 1).Truncate(time.Second) }
 
 // describeBackup says how old the last backup of a volume is.
 func (f *Facts) describeBackup(vol *core.Volume) string {

@@ -191,7 +191,7 @@ func (l *loss) ofCopies(service string, g *state.Replicated) []core.Risk {
 	for _, c := range l.Copies {
 		if c.Service == g.Service && c.State == core.ReplicaCurrent && c.Age > 0 && l.survives(c.Node) &&
 			planning.SuitsCopy(l.View, g, c.Node) {
-			ages = append(ages, (c.Age.Std() + time.Second - 1).Truncate(time.Second))
+			ages = append(ages, roundUp(c.Age.Std()))
 		}
 	}
 	unknown := slices.IndexFunc(l.Copies, func(c core.VolumeReplicaView) bool {

@@ -81,6 +81,7 @@ func TestCheck(t *testing.T) {
 
 		"backups are paused":            backup(0, func(r *core.BackupRepository) { r.Paused = true }),
 		"there is no schedule":          backup(0, func(r *core.BackupRepository) { r.Schedules = nil }),
+		"complete backup is 3s old":     backup(2100*time.Millisecond, func(*core.BackupRepository) {}),
 		"has made no complete backup":   backup(0, func(r *core.BackupRepository) { r.Complete = time.Time{} }),
 		"the last attempt has failed":   failing(core.BackupCreate),
 		"check of the repository fails": failing(core.BackupCheck),
