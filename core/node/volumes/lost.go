@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -36,18 +37,26 @@ func (n *Node) checkVolumeData(ctx context.Context, view *state.View, vol *core.
 			return err
 		}
 	}
+	return sdk.NotFound("its data is missing: node %s has no directory %s. %s", n.Name, path, remedyForLoss(view, vol))
+}
+
+func remedyForLoss(view *state.View, vol *core.Volume) string {
+	data := state.DataOf(view, vol.Service, nil, time.Time{}).Of(vol.Name)
 	remedy := "Mount its disk, or copy the data there"
-	if advice := state.DataOf(view, vol.Service, nil, time.Time{}).Of(vol.Name).Advice(); advice != "" {
+	if advice := data.Advice(); advice != "" {
 		remedy = "Mount its disk. Otherwise, " + advice
 	}
+
 	g, hasCopies := state.ReplicatedOf(view, vol.Service)
-	if hasCopies && g.HasWholeCopy(view) { // an empty directory would empty the copies, too
-		return sdk.NotFound("its data is missing: node %s has no directory %s. Mount its disk, or start from a copy with "+
-			"`instar volume failover %s`, which works once the copies are %s behind",
-			n.Name, path, vol.Service, g.MaxLoss)
+	isUsableCopy := func(p core.DataPlace) bool { return p.Kind == core.DataCopy && p.Trouble == "" }
+	switch {
+	case slices.ContainsFunc(data.Places, isUsableCopy):
+		return fmt.Sprintf("Mount its disk, or start from a copy with `instar volume failover %s`, "+
+			"which works once the copies are %s behind", vol.Service, g.MaxLoss)
+	case hasCopies && g.HasWholeCopy(view): // an empty directory would empty the copies, too
+		return remedy + ". A copy is on a node that does not answer"
 	}
-	return sdk.NotFound("its data is missing: node %s has no directory %s. %s. To start without data, create the "+
-		"directory", n.Name, path, remedy)
+	return remedy + ". To start without data, create the directory"
 }
 
 // isOlderThanNode reports whether a volume was created before this node joined, or before the cluster was restored.

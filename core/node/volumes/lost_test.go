@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -54,6 +55,38 @@ func TestVolumeIsNotLostWhileItIsCreated(t *testing.T) {
 		check(os.Remove(dir))
 		if x.checkVolumeData(t.Context(), view, vol) == nil {
 			t.Error("the loss of the directory is not reported")
+		}
+	}
+}
+
+func TestRemedyNamesOnlyACopyThatAnswers(t *testing.T) {
+	s := state.New(coretest.NewStore())
+	go func() { _ = s.Run(t.Context()) }() // ends with the test
+	vol := core.Volume{Format: 1, Service: "db", Name: "data", Node: "n1", Number: 1}
+	replica := core.VolumeReplica{
+		Format: 1, Service: "db", Node: "n2", State: core.ReplicaBehind,
+		Volumes: []core.VolumeName{{Service: "db", Name: "data", Number: 1}},
+	}
+
+	for holder, isUsable := range map[core.NodeState]bool{core.NodeReady: true, core.NodeDown: false} {
+		_, err := s.Update(t.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error {
+			state.Nodes.Put(tx, "n2", core.Node{Format: 1, Name: "n2"})
+			state.NodeStatuses.Put(tx, "n2", core.NodeStatus{Format: 1, Node: "n2", State: holder})
+			state.Services.Put(tx, "db", core.Service{Format: 1, Name: "db", Active: 1, Revision: 1})
+			state.Revisions.Put(tx, core.RevisionID("db", 1), core.Revision{
+				Format: 1, Service: "db", Number: 1, Spec: core.Spec{Volumes: []core.VolumeSpec{{Name: "data", Copies: 2}}},
+			})
+			state.Volumes.Put(tx, vol.ID(), vol)
+			state.VolumeReplicas.Put(tx, replica.ID(), replica)
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		remedy := remedyForLoss(s.View(), &vol)
+		if strings.Contains(remedy, "volume failover") != isUsable || strings.Contains(remedy, "create the directory") {
+			t.Errorf("the node of the copy is %s: %s", holder, remedy)
 		}
 	}
 }
