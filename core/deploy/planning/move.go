@@ -32,6 +32,10 @@ func (m Move) Target(r state.Reader) (string, *core.Error) {
 			return "", err
 		}
 	}
+	if state.Members.Seq(r, m.From) == 0 && !m.FromCopy && !state.CanTransfer(r, m.From) {
+		return "", core.Errorf(core.CodeUnsupported, "node %s is not a member of a cluster", m.From).
+			WithHint("only members send and receive volumes")
+	}
 	for _, node := range []string{m.From, m.To} {
 		if node != "" && !m.FromCopy && !state.CanTransfer(r, node) {
 			return "", errNoRsync("node " + node + " has no rsync")

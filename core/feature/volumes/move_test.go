@@ -53,6 +53,17 @@ func TestMoveIsRefusedInItsPlan(t *testing.T) {
 	}
 }
 
+func TestStandaloneNodeDoesNotLackRsync(t *testing.T) {
+	f := withDatabase(t, func(_ *core.Spec, n map[string]*core.Node) { n["n1"].Transfers = false })
+	f.write(t, func(tx *state.Tx) {
+		state.Members.Delete(tx, "n1")
+		_, err := planning.Move{Service: "shop", From: "n1"}.Target(tx)
+		if err == nil || !strings.Contains(err.Message, "not a member") {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
 // After a failure, a drain waits and tries another node. It does not repeat what an operator has cancelled.
 func TestDrainRepeatsAMove(t *testing.T) {
 	f, now := withDatabase(t, func(*core.Spec, map[string]*core.Node) {}), time.Now().UTC().Round(0)
