@@ -12,9 +12,11 @@ import (
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
-// recommended matches the commands that the operator types on advice. It never gives up data, nor only looks.
+// recommended matches the commands that the operator types on advice. It never only looks, and gives up only the
+// volume that the witness does not use.
 var recommended = regexp.MustCompile(`(to prevent that: |to undo that: )?instar ((?:` +
 	`volume (?:failover|restore|move)|backup (?:restore|resume)|cluster remove|node drain|service restart` +
+	`|volume remove ` + db + `/more` +
 	`)(?: [a-z0-9-]+)*)(?:[^ \w-]|$)`)
 
 // commandsIn returns the commands that a text recommends, without those that it only offers.
@@ -35,7 +37,7 @@ func commandsIn(text string) (steps []Step) {
 func (p *player) adviceIn(ctx context.Context, text string) []Step {
 	return slices.DeleteFunc(commandsIn(text), func(s Step) bool {
 		_, isPossible := p.expand(ctx, s)
-		return !isPossible || s.has("remove") && !s.has(p.lostNode()) || s.has("drain") && !s.has("-undo")
+		return !isPossible || s.has("cluster") && !s.has(p.lostNode()) || s.has("drain") && !s.has("-undo")
 	})
 }
 

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -142,8 +144,19 @@ func (p *player) loseSite(ctx context.Context, name string) error {
 	clear(p.judge.failovers)
 
 	r, err := p.typeAside(ctx, siteRestore)
-	if err == nil && r.exit != 0 {
+	if err == nil && r.exit != 0 && !p.lacksOnlyNewVolume(ctx, r) {
 		return violated("site", "its restore exits with %d: %s%s", r.exit, r.stdout, r.stderr)
 	}
 	return err
+}
+
+var lacksNewVolume = regexp.MustCompile(`not all data: ` + db + `: no backup up to \S+ has volume ` + db + `/more\n`)
+
+// lacksOnlyNewVolume reports whether a restore has failed for a volume that is indeed newer than all backups.
+func (p *player) lacksOnlyNewVolume(ctx context.Context, r result) bool {
+	if !lacksNewVolume.MatchString(r.stderr) {
+		return false
+	}
+	found, err := p.store.restic(ctx, "find", "--tag", "service="+db, "/more")
+	return err == nil && !strings.Contains(string(found), "/more")
 }

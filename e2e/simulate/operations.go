@@ -76,6 +76,7 @@ var operations = []operation{
 	{name: "theft", draw: drawTheft}, // its lines are those of other operations
 
 	{name: "volume snapshot", uses: "save-volumes", promise: saves, draw: oneOf("volume snapshot DATA > $s#")},
+	{name: "volume remove"},
 	{name: "volume snapshot remove", uses: "remove-volume-snapshot"},
 	{
 		name: "volume restore", uses: "restore-volumes", promise: restores,
