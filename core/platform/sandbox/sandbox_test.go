@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/instarhq/instar/e2e/need"
@@ -116,6 +117,26 @@ func TestLimitsMemory(t *testing.T) {
 	if strings.Contains(got, "survived") || !s.HasLackedMemory() {
 		t.Errorf("it has used twice its memory:\n%s", got)
 	}
+}
+
+func TestLimitsCPU(t *testing.T) {
+	need.Root(t)
+	s, err := Create(t.TempDir(), Limits{Memory: small.Memory, CPU: 50})
+	must(t, err)
+	t.Cleanup(func() { must(t, s.Close()) })
+
+	ctx, stop := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { _ = s.Run(ctx, Command{Args: shell("while :; do :; done")}) })
+	defer running.Wait()
+	defer stop()
+
+	waittest.Until(t, "the kernel throttles the sandbox", func() bool {
+		return slices.ContainsFunc(groupsOf(s.Dir), func(group string) bool {
+			stat := get(group, "cpu.stat")
+			return strings.Contains(stat, "nr_throttled ") && !strings.Contains(stat, "nr_throttled 0")
+		})
+	})
 }
 
 func TestNothingIsLeftAfterAKill(t *testing.T) {
