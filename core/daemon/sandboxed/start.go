@@ -153,7 +153,8 @@ func currentInstance(v *state.View, svc *core.Service) core.InstanceStatus {
 // isRouted reports whether the routes and links of a service lead to an instance.
 func isRouted(v *state.View, svc *core.Service) bool {
 	for name, route := range state.Routes.By(v, state.ByService, svc.Name) {
-		if route.Removed {
+		isOnlyName := route.Spec.Link != nil && route.Spec.Port == "" // that of a worker, which never gets an endpoint
+		if route.Removed || isOnlyName {
 			continue
 		}
 		if !slices.ContainsFunc(route.Pools, func(p core.Pool) bool { return len(p.Endpoints) > 0 }) {
