@@ -16,7 +16,7 @@ GOBENCH  = CGO_ENABLED=0 $(SCRATCH) $(GO) test -trimpath -run '^$$'
 TOUR     = $(addprefix ./cmd/,instard instar instar-compute-process instar-traffic-proxy instar-traffic-relay)
 
 .DEFAULT_GOAL := build
-.PHONY: help build scanner programs shop tour demo demo-patching test soak lint proto proto-released screenshots generate chaos simulate release release-snapshot package require-sdk tidy clean bench-fleet bench-haproxy bench-metrics bench-policy benchmarks-short
+.PHONY: help build scanner programs shop tour demo demo-disaster demo-patching test soak lint proto proto-released screenshots generate chaos simulate release release-snapshot package require-sdk tidy clean bench-fleet bench-haproxy bench-metrics bench-policy benchmarks-short
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z%-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -47,6 +47,14 @@ demo: ## replaces the shop under load, tells the story, writes build/demo.json; 
 	@GO=$(GO) e2e/demo/compile build/tour $(VERSION) $(TOUR) ./e2e/demo
 	@$(MAKE) --no-print-directory shop
 	@$(SCRATCH) build/tour/demo -bin build/tour $(if $(KEEP),-keep)
+
+# Its files are on a disk: on tmpfs, each round of a copy reads all files while the database is frozen.
+demo-disaster: ## a compose project loses two machines and then its site; compares the losses with the predictions; needs root
+	@test "$$(id -u)" = 0 || { echo 'demo-disaster needs root, for network namespaces and Docker: sudo env "PATH=$$PATH" make demo-disaster' >&2; exit 2; }
+	@.ci/setup e2e/demo/disaster/packages
+	@GO=$(GO) e2e/demo/compile build/disaster $(VERSION) $(TOUR) $(addprefix ./cmd/instar-,compute-docker traffic-keepalived) ./e2e/demo/disaster ./e2e/demo/disaster/web
+	@rm -rf build/demo-disaster
+	@PATH="$$PATH:/usr/sbin" TMPDIR=$${TMPDIR:-/var/tmp} $(SCRATCH) build/disaster/disaster -bin build/disaster
 
 demo-patching: programs scanner ## an advisory comes, and a shop that has the vulnerability is patched under load
 	$(RUN) ./e2e/demo -patching $(if $(KEEP),-keep)

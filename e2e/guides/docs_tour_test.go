@@ -18,9 +18,9 @@ import (
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
-// TestREADMETour runs both parts of the tour in one shell, and compares the output with the pages. Only the data
+// TestTour runs both parts of the tour in one shell, and compares the output with the page. Only the data
 // directory and the port differ.
-func TestREADMETour(t *testing.T) {
+func TestTour(t *testing.T) {
 	soak.Only(t) // it runs the programs of `make tour`
 	t.Parallel()
 	dir, err := node.TempDir()
@@ -42,7 +42,7 @@ func TestREADMETour(t *testing.T) {
 		}
 	})
 	shell := harness.NewShell(t, fmt.Sprintf("INSTAR_VAR_listen=127.0.0.1:%d", port))
-	steps := slices.Concat(harness.Tour(t, "README.md", "A tour", 9),
+	steps := slices.Concat(harness.Tour(t, "docs/start/tour.md", "A release and a rollback", 9),
 		harness.Tour(t, "docs/start/tour.md", "A bad version, a new configuration, the log", 7))
 	for _, s := range steps {
 		s.Command = here.Replace(s.Command)

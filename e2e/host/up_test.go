@@ -14,14 +14,14 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// TestFromBareMachines follows the README from three bare machines to a service, and pulls each plug.
+// TestFromBareMachines follows the manual from three bare machines to a service, and pulls each plug.
 func TestFromBareMachines(t *testing.T) {
 	soak.Only(t, soak.Host)
 	t.Parallel()
 	servers := newServers(t, host.Debian13, 3)
 	bootBare(servers...)
 	l := newLaptop(servers)
-	commands, declaration := readmeSteps(t, servers[0].repository)
+	commands, declaration := manualSteps(t, servers[0].repository)
 	up := commands[0] + " -yes"
 
 	servers[2].run(`mv /etc/sudoers.d/ops /root`)
@@ -46,14 +46,14 @@ func TestFromBareMachines(t *testing.T) {
 	l.pullEachPlug(servers)
 }
 
-// readmeSteps returns the three commands of the README, and the declaration that they apply.
-func readmeSteps(t *testing.T, repository string) (commands []string, declaration string) {
+// manualSteps returns the three commands of the manual, and the declaration that they apply.
+func manualSteps(t *testing.T, repository string) (commands []string, declaration string) {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join(repository, "README.md"))
+	page, err := os.ReadFile(filepath.Join(repository, "docs/start/machines.md"))
 	failOn(t, err)
-	blocks := regexp.MustCompile("(?s)## On your machines.*?```\n(.*?)```.*?```hcl\n(.*?)```").FindSubmatch(page)
+	blocks := regexp.MustCompile("(?s)# On your machines.*?```\n(.*?)```.*?```hcl\n(.*?)```").FindSubmatch(page)
 	if len(blocks) != 3 || strings.Count(string(blocks[1]), "\n") != 3 {
-		t.Fatal("the README does not have three commands and a declaration")
+		t.Fatal("the manual does not have three commands and a declaration")
 	}
 	return regexp.MustCompile(`(?m)^instar [^#\n]*`).FindAllString(string(blocks[1]), -1), string(blocks[2])
 }
