@@ -19,12 +19,12 @@ import (
 
 // startInstar builds the proxy and two relays, and starts them like instard does.
 func startInstar(ctx context.Context, dir, backend string) (*server, error) {
-	free, err := freeAddresses(3)
+	free, err := freeAddresses(4)
 	if err != nil {
 		return nil, err
 	}
 	all := &drivers{dir: dir}
-	s := &server{name: "instar", address: free[0], secure: free[1], relayed: free[2], stop: all.stop}
+	s := &server{name: "instar", address: free[0], secure: free[1], relayed: free[2], combined: free[3], stop: all.stop}
 	outlet, err := all.relayTo(ctx, backend)
 	if err != nil {
 		return s, err
@@ -33,12 +33,12 @@ func startInstar(ctx context.Context, dir, backend string) (*server, error) {
 	if err != nil {
 		return s, err
 	}
-	for i, endpoint := range []string{backend, backend, outlet} {
+	for i, endpoint := range []string{backend, backend, outlet, outlet} {
 		route := sdk.Route{
 			ID: fmt.Sprint("bench", i), Generation: 1, Listen: free[i], Protocol: sdk.ProtocolHTTP,
 			Pools: []sdk.Pool{{Revision: 1, Weight: 1, Endpoints: []sdk.Endpoint{{ID: "one", Address: endpoint}}}},
 		}
-		if route.Listen == s.secure {
+		if route.Listen == s.secure || route.Listen == s.combined {
 			route.TLS = &sdk.TLS{CertificateFile: bundlePath(dir), KeyFile: bundlePath(dir)}
 		}
 		if err := proxy.Apply(ctx, route); err != nil {

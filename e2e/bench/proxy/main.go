@@ -1,6 +1,7 @@
-// Command proxy compares the traffic driver "proxy" with Debian's HAProxy, nginx and Caddy. It measures requests per
-// second and the 99th percentile of the latency, with the same backend on the same cores, one after the other. wrk
-// creates the load over 64 keep-alive connections. HAProxy is also compared with TLS, HTTP/2, and through relays.
+// Command proxy compares the traffic driver "proxy" with HAProxy, nginx, Caddy and Traefik. It measures requests per
+// second and the 99th percentile of the latency, with the same backend on the same cores, one after the other. The load
+// is 64 concurrent requests. All but nginx are also compared with TLS, with HTTP/2, through a second node, and with
+// these three combined.
 //
 // It prints a table and writes build/bench-proxy.json. Each value is the median of the rounds.
 package main

@@ -27,6 +27,7 @@ var cases = []work{
 	{"TLS", "https://%s/small", func(s *server) string { return s.secure }, wrk},
 	{"HTTP/2", "https://%s/small", func(s *server) string { return s.secure }, h2load},
 	{"relayed", "http://%s/small", func(s *server) string { return s.relayed }, wrk},
+	{"combined", "https://%s/small", func(s *server) string { return s.combined }, h2load},
 }
 
 // among returns the servers that take the work.
@@ -48,7 +49,7 @@ func measureAll(ctx context.Context, o options, servers []*server) ([]report.Row
 				if err != nil {
 					return nil, fmt.Errorf("%s, %s: %w", s.name, c.name, err)
 				}
-				fmt.Fprintf(os.Stderr, "round %d of %d: %-7s %-8s %8.0f/s\n", round+1, o.rounds, c.name, s.name, got.rate)
+				fmt.Fprintf(os.Stderr, "round %d of %d: %-8s %-8s %8.0f/s\n", round+1, o.rounds, c.name, s.name, got.rate)
 				samples[key{c.name, s.name}] = append(samples[key{c.name, s.name}], got)
 			}
 		}

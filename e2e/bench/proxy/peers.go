@@ -5,7 +5,10 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
+	"text/template"
 
 	"github.com/instarhq/instar/e2e/node"
 )
@@ -84,43 +87,39 @@ func startNginxWith(ctx context.Context, dir, name, address, workers, rest strin
 		"-e", filepath.Join(dir, name+"-error.log"))
 }
 
-// startHAProxy starts HAProxy with its default of one thread per core. For the relayed case it sends with TLS to
-// itself, which is one hop less than instar's proxy with two relays.
-func startHAProxy(ctx context.Context, dir, backend string) (*server, error) {
-	free, err := freeAddresses(4)
+// layout has the addresses and files in the configuration of a peer. From Relayed and Combined, a peer sends with TLS
+// to itself at Far, which is one hop less than instar's proxy with two relays.
+type layout struct {
+	Plain, Secure, Relayed, Combined, Far string
+	Backend, Bundle                       string
+}
+
+// configure chooses the addresses of a peer, and writes its configuration from a template.
+func configure(path, text, backend string) (layout, error) {
+	free, err := freeAddresses(5)
 	if err != nil {
-		return nil, err
+		return layout{}, err
 	}
-	path := filepath.Join(dir, "haproxy.cfg")
-	config := fmt.Sprintf(`defaults
-  mode http
-  timeout connect 5s
-  timeout client 60s
-  timeout server 60s
-  http-reuse always
-  option forwardfor
-frontend in
-  bind %[1]s
-  bind %[2]s ssl crt %[6]s alpn h2,http/1.1
-  default_backend out
-backend out
-  server one %[5]s
-listen relayed
-  bind %[3]s
-  server far %[4]s ssl verify none
-listen far
-  mode tcp
-  bind %[4]s ssl crt %[6]s
-  server one %[5]s
-`, free[0], free[1], free[2], free[3], backend, bundlePath(dir))
-	if err := os.WriteFile(path, []byte(config), 0o644); err != nil {
-		return nil, err
+	l := layout{
+		Plain: free[0], Secure: free[1], Relayed: free[2], Combined: free[3], Far: free[4],
+		Backend: backend, Bundle: bundlePath(filepath.Dir(path)),
 	}
-	s, err := startProcess(ctx, dir, "haproxy", free[0], "haproxy", "-f", path, "-db", "-q")
-	if err == nil {
-		s.secure, s.relayed = free[1], free[2]
+
+	var config bytes.Buffer
+	if err := template.Must(template.New(path).Parse(text)).Execute(&config, l); err != nil {
+		return layout{}, err
 	}
-	return s, err
+	return l, os.WriteFile(path, config.Bytes(), 0o644)
+}
+
+// start starts a peer that serves all cases.
+func (l layout) start(ctx context.Context, dir, program string, args ...string) (*server, error) {
+	s, err := startProcess(ctx, dir, filepath.Base(program), l.Plain, program, args...)
+	if err != nil {
+		return s, err
+	}
+	s.secure, s.relayed, s.combined = l.Secure, l.Relayed, l.Combined
+	return s, answers(ctx, s.relayed)
 }
 
 func freeAddresses(n int) (free []string, err error) {
@@ -131,27 +130,127 @@ func freeAddresses(n int) (free []string, err error) {
 	return free, err
 }
 
-// startCaddy starts Caddy without its admin API and without TLS.
-func startCaddy(ctx context.Context, dir, backend string) (*server, error) {
-	address, err := node.FreeAddress()
+const haproxyConfig = `defaults
+  mode http
+  timeout connect 5s
+  timeout client 60s
+  timeout server 60s
+  http-reuse always
+  option forwardfor
+frontend in
+  bind {{.Plain}}
+  bind {{.Secure}} ssl crt {{.Bundle}} alpn h2,http/1.1
+  default_backend out
+backend out
+  server one {{.Backend}}
+listen relayed
+  bind {{.Relayed}}
+  bind {{.Combined}} ssl crt {{.Bundle}} alpn h2,http/1.1
+  server far {{.Far}} ssl verify none
+listen far
+  mode tcp
+  bind {{.Far}} ssl crt {{.Bundle}}
+  server one {{.Backend}}
+`
+
+// startHAProxy starts HAProxy with its default of one thread per core.
+func startHAProxy(ctx context.Context, dir, backend string) (*server, error) {
+	path := filepath.Join(dir, "haproxy.cfg")
+	l, err := configure(path, haproxyConfig, backend)
 	if err != nil {
 		return nil, err
 	}
-	path := filepath.Join(dir, "Caddyfile")
-	config := fmt.Sprintf(`{
+	return l.start(ctx, dir, "haproxy", "-f", path, "-db", "-q")
+}
+
+// Caddy has no proxy for TCP, so its second hop parses HTTP, too.
+const caddyConfig = `{
   admin off
   auto_https off
+  default_sni 127.0.0.1
+  default_bind 127.0.0.1
+  servers {
+    protocols h1 h2
+  }
 }
-http://%s {
-  reverse_proxy %s {
+(direct) {
+  reverse_proxy {{.Backend}} {
     transport http {
       keepalive_idle_conns_per_host 128
     }
   }
 }
-`, address, backend)
-	if err := os.WriteFile(path, []byte(config), 0o644); err != nil {
+(relayed) {
+  reverse_proxy {{.Far}} {
+    transport http {
+      keepalive_idle_conns_per_host 128
+      tls_insecure_skip_verify
+      versions 1.1
+    }
+  }
+}
+http://{{.Plain}} {
+  import direct
+}
+https://{{.Secure}}, https://{{.Far}} {
+  tls {{.Bundle}} {{.Bundle}}
+  import direct
+}
+http://{{.Relayed}} {
+  import relayed
+}
+https://{{.Combined}} {
+  tls {{.Bundle}} {{.Bundle}}
+  import relayed
+}
+`
+
+// startCaddy starts Caddy without its admin API and without automatic certificates.
+func startCaddy(ctx context.Context, dir, backend string) (*server, error) {
+	path := filepath.Join(dir, "Caddyfile")
+	l, err := configure(path, caddyConfig, backend)
+	if err != nil {
 		return nil, err
 	}
-	return startProcess(ctx, dir, "caddy", address, "caddy", "run", "--config", path, "--adapter", "caddyfile")
+	return l.start(ctx, dir, "caddy", "run", "--config", path, "--adapter", "caddyfile")
+}
+
+const traefikConfig = `http:
+  routers:
+    plain: {entryPoints: [plain], rule: 'PathPrefix("/")', service: direct}
+    secure: {entryPoints: [secure], rule: 'PathPrefix("/")', service: direct, tls: {}}
+    relayed: {entryPoints: [relayed], rule: 'PathPrefix("/")', service: relayed}
+    combined: {entryPoints: [combined], rule: 'PathPrefix("/")', service: relayed, tls: {}}
+  services:
+    direct: {loadBalancer: {servers: [{url: "http://{{.Backend}}"}]}}
+    relayed: {loadBalancer: {servers: [{url: "https://{{.Far}}"}], serversTransport: far}}
+  serversTransports:
+    far: {insecureSkipVerify: true, disableHTTP2: true, maxIdleConnsPerHost: 128}
+tcp:
+  routers:
+    far: {entryPoints: [far], rule: 'HostSNI("*")', service: direct, tls: {}}
+  services:
+    direct: {loadBalancer: {servers: [{address: "{{.Backend}}"}]}}
+tls:
+  stores:
+    default: {defaultCertificate: {certFile: "{{.Bundle}}", keyFile: "{{.Bundle}}"}}
+`
+
+// startTraefik starts Traefik without its calls to the internet.
+func startTraefik(ctx context.Context, dir, backend string) (*server, error) {
+	program, err := exec.CommandContext(ctx, ".ci/tool", "traefik").Output()
+	if err != nil {
+		return nil, fmt.Errorf("installing Traefik, which needs micromamba: %w", err)
+	}
+
+	path := filepath.Join(dir, "routes.yml")
+	l, err := configure(path, traefikConfig, backend)
+	if err != nil {
+		return nil, err
+	}
+	return l.start(ctx, dir, strings.TrimSpace(string(program)),
+		"--global.checkNewVersion=false", "--global.sendAnonymousUsage=false", "--providers.file.filename="+path,
+		"--entryPoints.plain.address="+l.Plain, "--entryPoints.secure.address="+l.Secure,
+		"--entryPoints.relayed.address="+l.Relayed, "--entryPoints.combined.address="+l.Combined,
+		"--entryPoints.far.address="+l.Far)
 }

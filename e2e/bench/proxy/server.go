@@ -14,11 +14,12 @@ import (
 
 // server is a measured proxy, or the backend.
 type server struct {
-	name    string
-	address string
-	secure  string // with TLS and HTTP/2; empty: not measured
-	relayed string // leads to the backend through a hop with TLS; empty: not measured
-	stop    func() error
+	name     string
+	address  string
+	secure   string // with TLS and HTTP/2; empty: not measured
+	relayed  string // leads to the backend through a hop with TLS; empty: not measured
+	combined string // both secure and relayed; empty: not measured
+	stop     func() error
 }
 
 // startAll starts the backend and the proxies, instar first. If there is an error, it still returns the started
@@ -32,7 +33,7 @@ func startAll(ctx context.Context, dir string) (servers []*server, err error) {
 		return nil, fmt.Errorf("backend: %w", err)
 	}
 	for _, start := range []func(context.Context, string, string) (*server, error){
-		startInstar, startNginx, startHAProxy, startCaddy,
+		startInstar, startNginx, startHAProxy, startCaddy, startTraefik,
 	} {
 		s, err := start(ctx, dir, backend.address)
 		if s != nil {
