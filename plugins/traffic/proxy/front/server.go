@@ -12,6 +12,7 @@ import (
 	"github.com/instarhq/instar/plugins/traffic/accesslog"
 	"github.com/instarhq/instar/plugins/traffic/proxy/bridge"
 	"github.com/instarhq/instar/plugins/traffic/proxy/proxyheader"
+	"github.com/instarhq/instar/plugins/traffic/proxy/socket"
 )
 
 // Server has the state that all listeners share.
@@ -50,7 +51,7 @@ func (s *Server) Set(settings Settings) {
 
 // client is one client's connection, counted until it is closed.
 type client struct {
-	*net.TCPConn
+	*socket.Conn
 	server *Server
 	idle   atomic.Bool // between two requests of HTTP/1.1
 	once   sync.Once
@@ -83,7 +84,7 @@ func (s *Server) awaitRoom(l *Listener) bool {
 }
 
 func (s *Server) addClient(nc *net.TCPConn) *client {
-	c := &client{TCPConn: nc, server: s}
+	c := &client{Conn: socket.New(nc), server: s}
 	s.mu.Lock()
 	s.clients[c] = struct{}{}
 	s.mu.Unlock()

@@ -10,6 +10,7 @@ import (
 	"github.com/instarhq/instar/plugins/traffic/proxy/http1"
 	"github.com/instarhq/instar/plugins/traffic/proxy/proxyheader"
 	"github.com/instarhq/instar/plugins/traffic/proxy/route"
+	"github.com/instarhq/instar/plugins/traffic/proxy/socket"
 )
 
 // upgradeLinger is how long one direction of an upgraded connection stays open after the other has ended. Upgraded
@@ -96,9 +97,9 @@ func (t *tunnel) run(fromClient, fromUp []byte) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		t.copy(t.up, plain(t.client), fromClient)
+		t.copy(plain(t.up), plain(t.client), fromClient)
 	}()
-	t.copy(plain(t.client), t.up, fromUp)
+	t.copy(plain(t.client), plain(t.up), fromUp)
 	<-done
 	_ = t.up.Close()
 	_ = t.client.Close()
@@ -106,7 +107,10 @@ func (t *tunnel) run(fromClient, fromUp []byte) {
 
 // plain returns the TCP connection itself if there is no TLS, so that the kernel can copy the data.
 func plain(c net.Conn) net.Conn {
-	if c, ok := c.(*client); ok {
+	switch c := c.(type) {
+	case *client:
+		return c.TCPConn
+	case *socket.Conn:
 		return c.TCPConn
 	}
 	return c

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/instarhq/instar/plugins/traffic/proxy/http1"
+	"github.com/instarhq/instar/plugins/traffic/proxy/socket"
 )
 
 // DialTimeout bounds an attempt to connect to an endpoint. BriefTimeout is used instead if another endpoint can be
@@ -64,17 +65,17 @@ func Dial(ctx context.Context, address string, timeout time.Duration) (*Conn, er
 	if err != nil {
 		return nil, err
 	}
-	return newConn(nc.(*net.TCPConn))
+	return newConn(socket.New(nc.(*net.TCPConn)))
 }
 
-func newConn(socket Socket) (*Conn, error) {
-	raw, err := socket.SyscallConn()
+func newConn(s Socket) (*Conn, error) {
+	raw, err := s.SyscallConn()
 	if err != nil {
-		_ = socket.Close()
+		_ = s.Close()
 		return nil, err
 	}
-	c := &Conn{Socket: socket, raw: raw}
-	c.Reader = http1.NewReader(socket, make([]byte, bufferSize))
+	c := &Conn{Socket: s, raw: raw}
+	c.Reader = http1.NewReader(s, make([]byte, bufferSize))
 	c.peek, c.try = c.peekSocket, c.readSocket
 	return c, nil
 }

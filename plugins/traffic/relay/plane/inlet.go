@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/instarhq/instar/plugins/traffic/proxy/socket"
 	"github.com/instarhq/instar/plugins/traffic/relay/plan"
 )
 
@@ -181,7 +182,7 @@ func (i *inlet) handshake(raw net.Conn) (*tls.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), dialTimeout)
 	defer cancel()
 	limitUnacknowledged(raw)
-	conn := tls.Server(raw, i.trust.server())
+	conn := tls.Server(socket.New(raw.(*net.TCPConn)), i.trust.server())
 	err := conn.HandshakeContext(ctx)
 	return conn, err
 }

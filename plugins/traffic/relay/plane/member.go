@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/instarhq/instar/plugins/traffic/proxy/socket"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
@@ -260,7 +261,7 @@ func (m *member) dial(ctx context.Context) (*wire, error) {
 		return nil, err
 	}
 	limitUnacknowledged(raw)
-	conn := tls.Client(raw, config)
+	conn := tls.Client(socket.New(raw.(*net.TCPConn)), config)
 	if err := conn.HandshakeContext(ctx); err != nil {
 		_ = raw.Close()
 		return nil, err

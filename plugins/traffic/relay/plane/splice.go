@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/instarhq/instar/plugins/traffic/proxy/socket"
 )
 
 // bufferSize is how much is read at a time. It is the largest TLS record.
@@ -26,9 +28,11 @@ func splice(program *net.TCPConn, w *wire) (again bool) {
 			reset(w)
 		}
 	}
+
+	local := socket.New(program)
 	var group sync.WaitGroup
-	group.Go(func() { fail(w.sendFrom(program)) })
-	group.Go(func() { fail(w.receiveTo(program)) })
+	group.Go(func() { fail(w.sendFrom(local)) })
+	group.Go(func() { fail(w.receiveTo(local)) })
 	group.Wait()
 	_ = program.Close() // both directions are complete, or were reset
 	return !broken.Load()
@@ -58,7 +62,7 @@ func reset(c net.Conn) {
 	if t, ok := c.(*tls.Conn); ok {
 		c = t.NetConn()
 	}
-	if t, ok := c.(*net.TCPConn); ok {
+	if t, ok := c.(interface{ SetLinger(seconds int) error }); ok {
 		_ = t.SetLinger(0) // fails only if the connection has ended
 	}
 	_ = c.Close()

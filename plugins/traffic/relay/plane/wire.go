@@ -8,7 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
+
+	"github.com/instarhq/instar/plugins/traffic/proxy/socket"
 )
 
 const (
@@ -92,7 +93,7 @@ func (w *wire) head() (int, error) {
 }
 
 // sendFrom copies the bytes of a local program to the other relay, until the program has sent all.
-func (w *wire) sendFrom(from *net.TCPConn) error {
+func (w *wire) sendFrom(from *socket.Conn) error {
 	buffer := buffers.Get().(*[bufferSize]byte)
 	defer buffers.Put(buffer)
 	for {
@@ -113,7 +114,7 @@ func (w *wire) sendFrom(from *net.TCPConn) error {
 }
 
 // receiveTo copies the bytes of the other relay to a local program, until the stream's end.
-func (w *wire) receiveTo(to *net.TCPConn) error {
+func (w *wire) receiveTo(to *socket.Conn) error {
 	buffer := buffers.Get().(*[bufferSize]byte)
 	defer buffers.Put(buffer)
 	for {
