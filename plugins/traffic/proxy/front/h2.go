@@ -2,6 +2,7 @@ package front
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
@@ -46,6 +47,12 @@ func (h *handoff) Addr() net.Addr { return h.addr }
 
 // serveH2 lets net/http serve a connection with HTTP/2.
 func (l *Listener) serveH2(c net.Conn) {
+	// With TLS 1.2, net/http must see the connection itself, to refuse the ciphers that HTTP/2 forbids.
+	if secure, ok := c.(*tls.Conn); !ok || secure.ConnectionState().Version >= tls.VersionTLS13 {
+		c = newH2Conn(c)
+	}
+	reserveHeap()
+
 	l.h2once.Do(func() { l.h2, l.h2queue = l.startH2() })
 	select {
 	case l.h2queue.conns <- c:
@@ -59,13 +66,30 @@ func (l *Listener) serveH2(c net.Conn) {
 	_ = late // lives as long as the connection
 }
 
+// reserveHeap makes garbage collections rarer. net/http allocates some kilobytes for each request, and Go collects
+// whenever the small heap has doubled. The reserve counts as a part of the heap. Unlike a higher GOGC, it does not
+// multiply the memory of a proxy with many connections.
+var reserveHeap = sync.OnceValue(func() []byte { return make([]byte, 16<<20) })
+
+// secureKey is the key in the context of a request for whether its connection has TLS.
+type secureKey struct{}
+
+// noteTLS sets secureKey, because an h2Conn hides TLS from net/http.
+func noteTLS(ctx context.Context, c net.Conn) context.Context {
+	if batched, ok := c.(*h2Conn); ok {
+		c = batched.Conn
+	}
+	_, secure := c.(*tls.Conn)
+	return context.WithValue(ctx, secureKey{}, secure)
+}
+
 func (l *Listener) startH2() (*http.Server, *handoff) {
 	settings := l.server.settings.Load()
 	protocols := new(http.Protocols)
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
 	h2 := &http.Server{
-		Handler: &h2Handler{listener: l}, Protocols: protocols,
+		Handler: &h2Handler{listener: l}, Protocols: protocols, ConnContext: noteTLS,
 		MaxHeaderBytes: maxHead, IdleTimeout: settings.IdleTimeout, ReadHeaderTimeout: settings.ReadHeaderTimeout,
 		HTTP2:    &http.HTTP2Config{SendPingTimeout: stallTimeout, WriteByteTimeout: stallTimeout},
 		ErrorLog: l.server.logger.Named("http2").StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
@@ -104,7 +128,7 @@ func (h *h2Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.x.http2 = isGRPC(r.Header.Get("Content-Type"))
 	s.x.begin(time.Now())
 	s.setEnd()
-	s.peer.secure = r.TLS != nil
+	s.peer.secure, _ = r.Context().Value(secureKey{}).(bool)
 	s.peer.setAddress(r.RemoteAddr, settings)
 	if err := s.convert(); err != nil {
 		malformed(err).write(w)
