@@ -10,9 +10,14 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
+// newcomer is a connection in its handshake.
+type newcomer struct {
+	net.Conn
+	host string
+}
+
 // accept starts the handshake of a new connection in the background. At most Limits.Pending handshakes run at a time,
-// and one more closes the oldest. A member finishes its handshake in milliseconds, so connections that send nothing
-// cannot keep it out.
+// and one more closes another.
 func (m *Mesh) accept(raw net.Conn) {
 	m.mu.Lock()
 	if m.closed {
@@ -22,9 +27,9 @@ func (m *Mesh) accept(raw net.Conn) {
 	}
 	var oldest net.Conn
 	if m.pending.Len() >= m.cfg.Limits.Pending {
-		oldest = m.pending.Remove(m.pending.Front()).(net.Conn)
+		oldest = m.evictNewcomer()
 	}
-	entry := m.pending.PushBack(raw)
+	entry := m.pending.PushBack(newcomer{raw, host(raw)})
 	m.group.Go(func() {
 		conn, err := m.handshake(raw)
 		m.mu.Lock()
@@ -45,6 +50,21 @@ func (m *Mesh) accept(raw net.Conn) {
 		m.warn("pending", "too many connections do not finish their handshake, closing the oldest", "from",
 			oldest.RemoteAddr())
 	}
+}
+
+// evictNewcomer removes the oldest handshake of the host that has the most, so that a flood from one machine does not
+// end a member's slow handshake. The caller holds m.mu.
+func (m *Mesh) evictNewcomer() net.Conn {
+	counts := map[string]int{}
+	oldest, most := m.pending.Back(), 0
+	for e := m.pending.Back(); e != nil; e = e.Prev() {
+		from := e.Value.(newcomer).host
+		counts[from]++
+		if counts[from] >= most {
+			oldest, most = e, counts[from]
+		}
+	}
+	return m.pending.Remove(oldest).(newcomer)
 }
 
 // handshake identifies the peer of an incoming connection.

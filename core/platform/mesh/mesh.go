@@ -35,7 +35,7 @@ type Credentials interface {
 // Limits bound what other machines can cost this node. Zero values mean the defaults.
 type Limits struct {
 	Handshake    time.Duration // timeout of a handshake, incoming or outgoing; default 5s
-	Pending      int           // incoming handshakes at a time; one more closes the oldest; default 256
+	Pending      int           // incoming handshakes at a time; one more closes another; default 256
 	ConnsPerPeer int           // incoming connections of one node; default 512
 	JoiningConns int           // incoming connections of machines that join, which have no certificate; default 32
 	Queue        int           // accepted connections that wait for a protocol's handler; default 64
@@ -70,7 +70,7 @@ type Mesh struct {
 	mu      sync.Mutex
 	closed  bool
 	layers  map[string]*Layer
-	pending *list.List // of net.Conn in their handshakes, oldest first
+	pending *list.List // of newcomer, oldest first
 	conns   map[*Conn]struct{}
 	perPeer map[string]int // incoming connections by node
 }

@@ -175,12 +175,13 @@ func TestRevocationIsLive(t *testing.T) {
 	}
 }
 
-// Members are served while 10,000 idle connections are open, and these are closed later.
+// Members are served while another host opens idle connections, faster than a handshake ends.
 func TestIdleConnectionsHoldNothingUp(t *testing.T) {
 	a, n := newAuthority(t), &network{t: t}
-	one := n.start("n1", a.issue("n1", nil), mesh.Limits{Pending: 64, Handshake: 20 * time.Second}, whoami)
+	one := n.start("n1", a.issue("n1", nil), mesh.Limits{Pending: 4, Handshake: 20 * time.Second}, whoami)
 	two := n.start("n2", a.issue("n2", nil), mesh.Limits{}, nil)
 	stop := make(chan struct{})
+	stranger := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
 	var flood sync.WaitGroup
 	for range 4 {
 		flood.Go(func() {
@@ -196,7 +197,7 @@ func TestIdleConnectionsHoldNothingUp(t *testing.T) {
 					return
 				case <-time.After(time.Millisecond):
 				}
-				if c, err := net.Dial("tcp", one.Addr().String()); err == nil {
+				if c, err := stranger.Dial("tcp", one.Addr().String()); err == nil {
 					mine = append(mine, c)
 					if len(mine) > 100 { // of ours, too, descriptors are few
 						_ = mine[0].Close()
