@@ -109,7 +109,7 @@ func killTrees(pids string) {
 		groups, _ := os.ReadFile("/proc/" + word + "/cgroup")
 		own, _ := os.ReadFile("/proc/self/cgroup")
 		_ = syscall.Kill(pid, syscall.SIGKILL)
-		if group := containerFreezer.FindSubmatch(groups); group != nil && !bytes.Contains(own, group[0]) {
+		if group := containerFreezer.FindSubmatch(groups); len(group) > 0 && !bytes.Contains(own, group[0]) {
 			_ = os.WriteFile("/sys/fs/cgroup/freezer"+string(group[1])+"/freezer.state", []byte("THAWED"), 0o600)
 		}
 	}

@@ -40,7 +40,7 @@ func TestREADMEShowsWhatIsRun(t *testing.T) {
 	}
 
 	overlay := regexp.MustCompile("# compose.instar.hcl\n([^`]+)").FindStringSubmatch(readme)
-	if overlay == nil || !strings.HasPrefix(readFile(t, "shop/compose.instar.hcl"), overlay[1]) {
+	if len(overlay) < 2 || !strings.HasPrefix(readFile(t, "shop/compose.instar.hcl"), overlay[1]) {
 		t.Error("the demo's compose.instar.hcl does not begin with that of the README")
 	}
 
