@@ -232,3 +232,30 @@ func TestComposeProjectIsDerivedAndReturns(t *testing.T) {
 	l.awaitVersions("3", site.Engine)
 	l.run(0, "plan compose.yaml")
 }
+
+// The program of an image ends with the upgraded package. Its old container stays.
+func TestDerivedImageThatIsWorseIsRolledBack(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	site, block := startDistro(t)
+	harness.FailOn(t, site.Publish(t.Context(), "2"))
+	name := startDenyingRegistry(t, site.Engine) + "/job"
+	harness.FailOn(t, site.Build(t.Context(), name, "FROM instar.invalid/job",
+		`CMD ["sh", "-ec", "grep -qx 1 /version; trap exit TERM; sleep 3600 & wait"]`))
+
+	l := newDerivingLaptop(t, block, withEngines(site.Engine))
+	l.declare(name, runsImage)
+	harness.ScriptIn(t, l.dir, `sed -i '/rollout {/a progress_deadline = "2m"' job.hcl`) // it gives up sooner
+	l.run(0, "apply -yes job.hcl")
+	serving := l.atEngine(site.Engine, "docker ps -q")
+	l.learnOfDistro()
+
+	l.run(1, "patch run -derive -yes job", "rolled back")
+	l.awaitVersions("1", site.Engine)
+	if now := l.atEngine(site.Engine, "docker ps -q"); now != serving {
+		t.Errorf("container %s has replaced %s", now, serving)
+	}
+	l.run(0, "vulnerabilities", "service job is still vulnerable")
+	l.run(0, "vulnerabilities decisions", distro.Vulnerability)
+	l.run(0, "plan job.hcl")
+}

@@ -238,7 +238,8 @@ func patchFailure(p *core.Patch, hasRun bool) error {
 		switch s := &p.Steps[i]; s.State {
 		case core.StepFailed:
 			return ui.Failed("service %s was rolled back to its vulnerable artifact", s.Service).
-				WithHint("instar rollout show %s", s.Rollout)
+				WithHint("its vulnerabilities count as accepted for now, see `instar vulnerabilities decisions`; "+
+					"the cause: instar rollout show %s", s.Rollout)
 		case core.StepRefused:
 			refused = append(refused, "service "+s.Service)
 		}

@@ -80,7 +80,25 @@ func (u commands) vulnerabilityTable(all *core.Vulnerabilities, whole bool) erro
 	if hidden := len(all.Items) - rows; hidden > 0 {
 		u.Say("%s accepted or not affecting a service; -all shows them\n", english.CountOf(hidden, "more is", "more are"))
 	}
+	u.printFailedPatches(all)
 	return nil
+}
+
+// printFailedPatches names the services whose vulnerabilities are accepted although no user has decided that.
+func (u commands) printFailedPatches(all *core.Vulnerabilities) {
+	said := map[string]bool{}
+	for i := range all.Items {
+		for j := range all.Items[i].Services {
+			t := all.Items[i].Services[j].Triage
+			if t == nil || t.Patch == "" || said[t.Service] {
+				continue
+			}
+
+			said[t.Service] = true
+			u.Say("%s service %s is still vulnerable: patch %s has failed, and that is accepted until %s\n",
+				u.Style.Warn("!"), t.Service, t.Patch, t.Until.Format(time.DateOnly))
+		}
+	}
 }
 
 // having lists the services that have the status of the vulnerability.
