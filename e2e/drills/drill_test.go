@@ -85,6 +85,11 @@ func TestFailedDrillIsReported(t *testing.T) {
 		_, out := s.Instar(strings.Fields(command)...)
 		s.MustContain(strings.Join(strings.Fields(out), " "), "the drill of bad at", "instar backup drill bad")
 	}
+	report := filepath.Join(s.Dir, "report.html")
+	s.Must("report", "create", "-framework", "soc2", "-from", "1h", "-out", report)
+	s.Must("report", "verify", report)
+	s.MustContain(harness.ScriptIn(t, s.Dir, "cat report.html"), "data not checked; the data was", "exited with status 2")
+
 	good.Word, bad.Word = "y", "y"
 	s.expect(2, "plan "+good.Write(t, s.Dir))
 	s.expect(1, "plan "+bad.Write(t, s.Dir), "data needs a recent drill")

@@ -298,9 +298,9 @@ var topics = []topic{
 		figures: []figure{{"failed", has("failure")}},
 	},
 	{
-		id: "drills", title: "Restore drills",
+		id: "drills", title: "Drills of snapshot files",
 		lead:  "The newest snapshot was restored into a scratch directory, and every record and object in it was verified.",
-		empty: "There was no drill.",
+		empty: "No snapshot file was drilled.",
 		columns: []column{
 			{"at", "When", true},
 			{"who", "Who", false},
