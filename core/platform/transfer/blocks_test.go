@@ -28,3 +28,24 @@ func TestPullReceivesOnlyChangedBlocksOfLargeFiles(t *testing.T) {
 		t.Errorf("it has received %d bytes for six blocks", p.received)
 	}
 }
+
+// One hole must not leave a table to rsync's search. That it follows the rename shows that the file goes in blocks.
+func TestPullSendsLargeFilesWithHolesInBlocks(t *testing.T) {
+	p, content := newPair(t), noise(3<<20)
+	tree := volumedirtest.Tree{T: t, Dir: p.from}
+	tree.Write("table", content)
+	must(t, os.Truncate(tree.Path("table"), 8<<20))
+	mark, err := transfer.PullAhead(t.Context(), p.dial, p.to, volumedir.Mark{}, nil)
+	must(t, err)
+
+	must(t, os.Truncate(tree.Path("table"), 2<<20+5))
+	must(t, os.Truncate(tree.Path("table"), 9<<20+1))
+	must(t, os.Rename(tree.Path("table"), tree.Path("renamed")))
+	p.pullExactly(t, mark)
+
+	uses, err := volumedir.Size(p.to)
+	must(t, err)
+	if p.received > 100_000 || uses >= 3<<20 {
+		t.Errorf("it has received %d bytes for one block, and uses %d for 2 MiB", p.received, uses)
+	}
+}

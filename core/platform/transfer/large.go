@@ -27,9 +27,10 @@ func inodeIfLarge(root *os.Root, path string) uint64 {
 
 // copyLarge copies the large files of which the target has a version, and returns the others. paths has the names that
 // the source's inodes had, and gets the current ones.
-func (p *puller) copyLarge(ctx context.Context, large map[string]uint64, paths map[uint64]string) ([]string, error) {
-	for name, inode := range large {
-		if former, isKnown := paths[inode]; isKnown && large[former] == 0 {
+func (p *puller) copyLarge(ctx context.Context, large map[string]answer, paths map[uint64]string) ([]string, error) {
+	for name := range large {
+		inode := large[name].Inode
+		if former, isKnown := paths[inode]; isKnown && large[former].Inode == 0 {
 			p.followRename(former, name)
 		}
 		paths[inode] = name

@@ -145,16 +145,20 @@ func (p *puller) copyChanged(ctx context.Context, since volumedir.Mark) (volumed
 	}
 	defer dense.close()
 	defer sparse.close()
-	dir, large := p.target.Name(), map[string]uint64{}
-	last, err := p.ask(ctx, append([]byte{askChanges}, request...), func(a answer) error {
-		if a.Inode != 0 {
-			large[string(a.Path)] = a.Inode
-			return nil
-		}
+	dir, large := p.target.Name(), map[string]answer{}
+	listForRsync := func(a answer) error {
 		if a.Dense {
 			return dense.add(dir, a.Path)
 		}
 		return errors.Join(sparse.add(dir, a.Path), clearEnd(dir, string(a.Path), a.Zeros))
+	}
+
+	last, err := p.ask(ctx, append([]byte{askChanges}, request...), func(a answer) error {
+		if a.Inode == 0 {
+			return listForRsync(a)
+		}
+		large[string(a.Path)] = a
+		return nil
 	})
 	if err != nil {
 		return since, err
@@ -169,7 +173,7 @@ func (p *puller) copyChanged(ctx context.Context, since volumedir.Mark) (volumed
 		return since, err
 	}
 	for _, path := range others {
-		if err := dense.add(dir, []byte(path)); err != nil {
+		if err := listForRsync(large[path]); err != nil {
 			return since, err
 		}
 	}

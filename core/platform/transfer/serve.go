@@ -79,10 +79,11 @@ func sendChanges(ctx context.Context, in io.Reader, out *json.Encoder, dir strin
 	defer func() { _ = root.Close() }() // only read
 	buffer := make([]byte, 32<<10)
 	return volumedir.ListChanges(ctx, dir, since, func(path string) error {
-		if isDense(root, path) {
-			return out.Encode(answer{Path: []byte(path), Dense: true, Inode: inodeIfLarge(root, path)})
+		a := answer{Path: []byte(path), Dense: isDense(root, path), Inode: inodeIfLarge(root, path)}
+		if !a.Dense {
+			a.Zeros = findFinalZeros(root, path, buffer)
 		}
-		return out.Encode(answer{Path: []byte(path), Zeros: findFinalZeros(root, path, buffer)})
+		return out.Encode(a)
 	})
 }
 

@@ -93,7 +93,7 @@ func (h *holder) keepPulling(ctx context.Context) {
 			return
 		}
 	}
-	var took [2]time.Duration // by the last two rounds
+	isFirst := true
 	for ctx.Err() == nil {
 		began := time.Now()
 		if h.runRound(ctx, h.mayPull) != nil {
@@ -101,12 +101,15 @@ func (h *holder) keepPulling(ctx context.Context) {
 			continue
 		}
 		pause.Reset()
-		took = [2]time.Duration{took[1], time.Since(began)}
+
+		// The first round reads all data, and one of btrfs mostly waits for the disk.
+		var took time.Duration
 		h.locked(func() {
-			if h.held.Method == byBtrfs { // it mostly waits for the disk
-				clear(took[:])
+			if !isFirst && h.held.Method != byBtrfs {
+				took = time.Since(began)
 			}
 		})
+		isFirst = false
 
 		for ctx.Err() == nil { // in steps, because a rollout may shorten the interval
 			left := interval(h.group(), took) - time.Since(began)
@@ -119,13 +122,13 @@ func (h *holder) keepPulling(ctx context.Context) {
 }
 
 // interval returns the time from the beginning of a round to that of the next. Unless copy_every is declared, it grows
-// with the cost of the last two rounds, as far as the copy stays well within max_loss.
-func interval(g state.Replicated, took [2]time.Duration) time.Duration {
+// with the cost of the last round, as far as the copy stays well within max_loss.
+func interval(g state.Replicated, took time.Duration) time.Duration {
 	least := cmp.Or(g.CopyEvery.Std(), core.DefaultCopyEvery)
 	if g.HasCopyEvery {
 		return least
 	}
-	return max(least, min(roundsApart*min(took[0], took[1]), g.MaxLoss.Std()*3/4-max(took[0], took[1])))
+	return max(least, min(roundsApart*took, g.MaxLoss.Std()*3/4-took))
 }
 
 // mayPull reports whether the data may change: no move is about to make volumes out of it, or has done so.
