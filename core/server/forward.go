@@ -134,7 +134,7 @@ func (f *Forwarding) write(w http.ResponseWriter, r *http.Request, next http.Han
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		answer, err := f.sendToLeader(r, next)
 		if err == nil {
-			f.awaitOwnWrite(ctx, answer)
+			f.awaitOwnWrite(r.Context(), answer) // a slow write has outlasted ctx
 			answer.writeTo(w)
 			return
 		}

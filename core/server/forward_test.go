@@ -110,3 +110,29 @@ func TestWritesToALeaderThatStarts(t *testing.T) {
 		}
 	})
 }
+
+// A write may take longer than the wait for a leader, as `backup init` does.
+func TestFollowerShowsASlowWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var applied uint64
+		f := &server.Forwarding{
+			Node: "n1", Heard: time.Now, Leader: func() string { return "n2" },
+			Applied: func(ctx context.Context, seq uint64) error {
+				if ctx.Err() == nil {
+					applied = seq
+				}
+				return ctx.Err()
+			},
+			Send: func(string, *http.Request) (*http.Response, error) {
+				<-time.After(time.Minute)
+				w := httptest.NewRecorder()
+				w.Header().Set("Instar-Seq", "7")
+				return w.Result(), nil
+			},
+		}
+
+		if w, _ := asked(t, f, http.NotFound); w.Code != http.StatusOK || applied != 7 {
+			t.Errorf("it has answered %d at record %d, want 200 at record 7", w.Code, applied)
+		}
+	})
+}
