@@ -138,7 +138,7 @@ func (c *Config) level() int {
 func (c *Config) complete() error {
 	if c.DataDir == "" {
 		return core.Errorf(core.CodeInvalid, "no data directory was given").
-			WithHint("say where with -data-dir, or with data_dir in the configuration")
+			WithHint("set data_dir in the configuration; the daemon itself also takes -data-dir")
 	}
 	dir, err := filepath.Abs(c.DataDir)
 	if err != nil {
