@@ -3,6 +3,8 @@ package simulate
 import (
 	"context"
 	"errors"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -111,9 +113,11 @@ func (p *player) followStatus(ctx context.Context, order string) error {
 			return violated("advice", "it does not make %s serve, although data is left: %v", db, places)
 		}
 
-		advice := slices.DeleteFunc(p.adviceIn(ctx, problemsText(&status, order)), func(s Step) bool {
-			return accepted[s.String()]
-		})
+		problems := problemsText(&status, order)
+		if err := p.createUnusedVolume(problems); err != nil {
+			return err
+		}
+		advice := slices.DeleteFunc(p.adviceIn(ctx, problems), func(s Step) bool { return accepted[s.String()] })
 		if len(advice) == 0 {
 			continue
 		}
@@ -130,6 +134,18 @@ func (p *player) followStatus(ctx context.Context, order string) error {
 		}
 	}
 	return nil
+}
+
+var lostUnusedVolume = regexp.MustCompile(
+	`node (n\d) has no directory \S+/(` + db + `/more/\d+)\. .*To start without data, create the directory`)
+
+// createUnusedVolume follows the advice to start without the volume that the witness does not use.
+func (p *player) createUnusedVolume(problems string) error {
+	m := lostUnusedVolume.FindStringSubmatch(problems)
+	if len(m) < 3 {
+		return nil
+	}
+	return os.MkdirAll(filepath.Join(p.disk(p.index(m[1])), m[2]), 0o711)
 }
 
 func isWantedDatabase(v core.ServiceView) bool {

@@ -115,7 +115,7 @@ var operations = []operation{
 		name: "node drain", uses: "drain-node undrain-node", needsNodes: true, isNew: true,
 		draw: oneOf("node drain NODE; node drain NODE -undo", "node drain NODE -interrupt -wait; node drain NODE -undo"),
 	},
-	{name: "service rebalance", uses: "rebalance", draw: oneOf("service rebalance"), needsNodes: true},
+	{name: "service rebalance", uses: "rebalance", draw: oneOf("service rebalance -yes"), needsNodes: true},
 	{
 		name: "cluster certificate renew", uses: "renew-certificate rotate-authority", needsNodes: true,
 		draw: oneOf("cluster certificate renew NODE", "cluster certificate renew -ca"),

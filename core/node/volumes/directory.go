@@ -92,10 +92,7 @@ func (n *Node) findSource(ctx context.Context, view *state.View, service string,
 func (n *Node) createVolume(ctx context.Context, dir string, shared, hasCopies bool) error {
 	n.createSync.Lock()
 	defer n.createSync.Unlock()
-	mode := os.FileMode(0o700)
-	if shared {
-		mode = 0o777 | os.ModeSticky // the instances run as different users
-	}
+	mode := volumedir.FirstMode(shared)
 	switch err := os.Mkdir(dir, mode); {
 	case errors.Is(err, fs.ErrExist):
 		return nil

@@ -31,8 +31,7 @@ func (n *Node) checkVolumeData(ctx context.Context, view *state.View, vol *core.
 	if n.awaitsOriginal(vol) {
 		return sdk.NotFound("it has not adopted %s yet; its first instance does that", vol.Adopts.Source)
 	}
-	beginsEmpty := !vol.Restored && vol.Former == nil && !vol.BeginsAdopted()
-	if !wasCreated && beginsEmpty {
+	if !wasCreated && volumedir.BeginsEmpty(vol) {
 		if older, err := n.isOlderThanNode(ctx, view, vol); err != nil || !older {
 			return err
 		}

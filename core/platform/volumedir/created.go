@@ -45,3 +45,14 @@ func (d Dir) UpdateMarkers(v *core.Volume) error {
 	}
 	return nil
 }
+
+// BeginsEmpty reports whether a volume has no files when its node creates it.
+func BeginsEmpty(v *core.Volume) bool { return !v.Restored && v.Former == nil && !v.BeginsAdopted() }
+
+// FirstMode returns the mode of the directory of such a volume.
+func FirstMode(isShared bool) os.FileMode {
+	if isShared {
+		return 0o777 | os.ModeSticky // the instances run as different users
+	}
+	return 0o700
+}

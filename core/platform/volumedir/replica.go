@@ -108,6 +108,14 @@ func (s Slots) Copy(ctx context.Context, from, to string) error {
 	return err
 }
 
+// CreateEmpty creates a slot without files. It fails if the slot has some.
+func (s Slots) CreateEmpty(slot string, mode fs.FileMode) error {
+	if err := os.Remove(s.Path(slot)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return makeDirectory(s.Path(slot), mode)
+}
+
 // CheckRoom returns an error if the file system has too little free space for more bytes.
 func (s Slots) CheckRoom(needs int64) error { return checkRoom(string(s), needs) }
 

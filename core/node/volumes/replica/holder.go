@@ -165,7 +165,12 @@ func (h *holder) runRound(ctx context.Context, isWanted func() bool) error {
 	if h.isStopped || !isWanted() {
 		return errors.New("the copy gets no data at this moment")
 	}
+
 	held, err := h.pull(ctx, &before)
+	if err != nil && ctx.Err() == nil {
+		err = errors.Join(err, h.addNewVolumes(before))
+	}
+
 	h.locked(func() {
 		if err == nil {
 			h.held = held

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -189,6 +190,37 @@ func testRounds(p *pair, method string) {
 	arrived.Arrives = "1-a"
 	must(t, errors.Join(p.cfg.Dir.Arrive(&arrived), p.cfg.Dir.Arrive(&arrived)))
 	volumedirtest.RequireEqual(t, lost, p.cfg.Dir.Volume("db", "data", 2))
+}
+
+func TestSourceIsLostBeforeAnAddedVolumeIsCopied(t *testing.T) {
+	soak.Slow(t)
+	for _, hadData := range []bool{false, true} {
+		p := newPair(t, t.TempDir)
+		p.catchUp()
+		wider := p.replica
+		wider.Volumes = append(slices.Clone(volumes), core.VolumeName{Service: "db", Name: "more", Number: 1})
+		_, err := p.cfg.State.Update(t.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error {
+			state.VolumeReplicas.Put(tx, wider.ID(), wider)
+			state.Volumes.Put(tx, "db/more", core.Volume{
+				Format: 1, Service: "db", Name: "more", Node: "n1", Number: 1, Created: time.Now().Add(-time.Hour),
+				Restored: hadData,
+			})
+			return nil
+		})
+		must(t, err)
+
+		p.holder = newHolder(p.Node, wider, p.view)
+		p.failsWith("its data is missing")
+		taken, err := p.reserve(&core.VolumeMove{Name: "1-a", Volumes: wider.Volumes})
+		if (err != nil) != hadData || time.Since(taken) < time.Hour-time.Second {
+			t.Errorf("the volume had data: %t; a failover gets the data of %s, %v", hadData, taken, err)
+		}
+
+		// If the source returns, rounds go on.
+		more := volumedirtest.NewTree(t, p.source.cfg.Dir.Volume("db", "more", 1))
+		p.catchUp()
+		volumedirtest.RequireEqual(t, more.Dir, p.cfg.Dir.ReplicaSlots(wider.Volumes[2]).Path(p.held.Slot))
+	}
 }
 
 func TestBandwidthIsSharedByAllRounds(t *testing.T) {
