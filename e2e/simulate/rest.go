@@ -61,6 +61,9 @@ func (p *player) findUnrest(ctx context.Context) error {
 		if p.isBadDay && len(p.custody.usable(p.survey(ctx))) == 0 {
 			break // the losses have taken all data
 		}
+		if p.wasBrokenUnseen(&status, service) {
+			continue
+		}
 		for at := range p.nodes {
 			a, _ := p.ask(ctx, p.sound(at), service, "", quiet) // without an answer it names no service
 			if err := p.judge.seeAtRest(&status, service, a); err != nil {
@@ -78,6 +81,16 @@ func (p *player) findUnrest(ctx context.Context) error {
 		return p.judgeBackups(ctx)
 	}
 	return nil
+}
+
+// wasBrokenUnseen reports whether the status quotes a program that the operator has told to fail, and that no rollout
+// could try, because the service was scaled to 0.
+func (p *player) wasBrokenUnseen(status *core.Status, service string) bool {
+	stopsIt := func(s Step) bool { return s.has("scale") && s.has(service) && s.has("0") }
+	return slices.ContainsFunc(p.Succeeded, stopsIt) && slices.ContainsFunc(status.Risks, func(r core.Risk) bool {
+		return r.Code == core.ProblemCrashLoop && r.Service == service && r.Cause != nil &&
+			strings.Contains(strings.Join(r.Cause.Logs, "\n"), "cannot start, as declared")
+	})
 }
 
 var approval = parseStep("admin@n1 instar recovery approve -yes")
