@@ -297,8 +297,10 @@ func TestAddressRefusalsAndAnotherKeepalived(t *testing.T) {
 	for host := 1; host <= 2; host++ {
 		config := f.write(fmt.Sprint("theirs", host), fmt.Sprintf("vrrp_instance theirs {\ninterface eth0\n"+
 			"virtual_router_id 51\npriority %d\nvirtual_ipaddress {\n%s/24\n}\n}\n", 200-50*host, theirs.ip))
-		harness.FailOn(t, f.command(f.Lab.Wrap(host,
-			[]string{program, "-nlGP", "-f", config, "-p", config + ".pid", "-r", config + ".vrrp"})).Start())
+		command := f.command(f.Lab.Wrap(host,
+			[]string{program, "-nlGP", "-f", config, "-p", config + ".pid", "-r", config + ".vrrp"}))
+		command.Stderr = os.Stderr // it says why it does not start
+		harness.FailOn(t, command.Start())
 	}
 	f.Await("the operator's address is up", func() bool { return slices.Equal(theirs.holders(), []int{1}) })
 	processes := f.pids(1, "keepalived")
@@ -320,11 +322,9 @@ func TestAddressRefusalsAndAnotherKeepalived(t *testing.T) {
 		refused(want, "apply", "-yes", f.declaration(ip))
 	}
 	refused(`use listen = ":8080"`, f.shop("1", f.ip+":8080")...)
-	// Each instard has a mount namespace of its own.
-	mounts := []string{"nsenter", "--mount", "--target", strconv.Itoa(f.Nodes[2].Pid())}
-	f.run(3, append(mounts, "mount", "--bind", os.DevNull, program)...)
+	show := f.hideKeepalived(3)
 	refused("n3 cannot hold it: keepalived is not installed: install the package", "apply", "-yes", f.declaration(f.ip))
-	f.run(3, append(mounts, "umount", program)...)
+	show()
 	f.says(1, "no addresses", "address", "list")
 
 	f.says(1, "and so not shop (127.0.0.1:8080)", f.shop("1", harness.ShopAddress)...)
@@ -338,12 +338,21 @@ func TestAddressRefusalsAndAnotherKeepalived(t *testing.T) {
 	}
 
 	f.Must(0, "apply", "-yes", "-timeout", "2m", f.declaration(f.ip))
-	for _, n := range f.Nodes {
-		f.run(1, "nsenter", "--mount", "--target", strconv.Itoa(n.Pid()), "mount", "--bind", os.DevNull, program)
-	}
 	for host := 1; host <= 3; host++ {
+		f.hideKeepalived(host)
 		f.signal(host, "keepalived", syscall.SIGKILL)
 	}
 	f.says(1, "no node holds address public", "status")
 	f.says(1, "keepalived is not installed", "status")
+}
+
+// hideKeepalived hides the program from one instard, which has a mount namespace of its own.
+func (f *floating) hideKeepalived(host int) (show func()) {
+	enter := []string{"nsenter", "--mount", "--target", strconv.Itoa(f.Nodes[host-1].Pid())}
+	installed, _ := filepath.Glob("/usr/sbin/keepalived") // it is found also if PATH has another version
+	programs := slices.Compact(append(installed, need.Program(f.T, "keepalived")))
+	for _, path := range programs {
+		f.run(host, append(enter, "mount", "--bind", os.DevNull, path)...)
+	}
+	return func() { f.run(host, slices.Concat(enter, []string{"umount"}, programs)...) }
 }
