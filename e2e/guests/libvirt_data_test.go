@@ -56,8 +56,10 @@ func newGuests(t *testing.T, voters, workers int) *guests {
 		tools, err := g.hypervisors[1].MakeGuestfish(t.Context())
 		harness.FailOn(t, err)
 
+		// Else each node scans this whole machine, for minutes.
+		emptyMachine := fmt.Sprintf("maintenance { root = %q }\n", t.TempDir())
 		o.Voters, o.Workers, o.Member = voters, workers, `node_grace = "30s"`
-		o.NodeConfig = func(host int) string { return targets[host] + guestProxy }
+		o.NodeConfig = func(host int) string { return targets[host] + guestProxy + emptyMachine }
 		o.Wrap = func(host int, command []string) []string {
 			return enter(host, append([]string{"env", "PATH=" + tools + ":" + os.Getenv("PATH")}, command...))
 		}
@@ -309,4 +311,24 @@ func TestLibvirtDebianWithCloudInit(t *testing.T) {
 	if bill := g.Must("sbom", "show", "db"); strings.Contains(bill, "unknown") || strings.Contains(bill, "linux-kernel") {
 		t.Errorf("the bill has a gap, or the kernel twice:\n%s", bill)
 	}
+}
+
+func TestLibvirtRawDiskIsScanned(t *testing.T) {
+	soak.Only(t, soak.Full)
+	t.Parallel()
+	g := newGuests(t, 1, 1)
+	defer g.LogIfFailed()
+	image, err := g.hypervisors[1].MakeImage(g.Ctx, filepath.Join(harness.Built.Hello, "hello"))
+	harness.FailOn(t, err)
+	harness.FailOn(t, g.hypervisors[1].MakeDisk(g.Ctx, g.disk, image,
+		"Package: libgreeting\nStatus: install ok installed\nVersion: 1\n\n"))
+	harness.ScriptIn(t, g.Dir, "qemu-img convert -O raw db.qcow2 db.raw")
+
+	g.Must("apply", "-yes", g.File(`service "db" {
+		count = 0
+		artifact { source = "./db.raw" }
+		compute "libvirt" {}
+		rollout { bake = "0s" }
+	}`))
+	g.await("libgreeting", "sbom", "show", "db")
 }
