@@ -32,7 +32,8 @@ func (m Move) Target(r state.Reader) (string, *core.Error) {
 			return "", err
 		}
 	}
-	if state.Members.Seq(r, m.From) == 0 && !m.FromCopy && !state.CanTransfer(r, m.From) {
+	isOutside := state.Members.Seq(r, m.From) == 0 || state.IsRemoved(r, m.From)
+	if isOutside && !m.FromCopy && !state.CanTransfer(r, m.From) {
 		return "", core.Errorf(core.CodeUnsupported, "node %s is not a member of a cluster", m.From).
 			WithHint("only members send and receive volumes")
 	}
@@ -63,6 +64,9 @@ func (m Move) Target(r state.Reader) (string, *core.Error) {
 		where := "no other node can run service " + failed.service
 		if m.To != "" {
 			where = fmt.Sprintf("node %s cannot run service %s", m.To, failed.service)
+		}
+		if member, _ := state.Members.Get(r, m.To); member.Drain != nil { // no hint, because statuses quote the message
+			failed.why += "; `instar node drain -undo " + m.To + "` ends that"
 		}
 		return "", core.Errorf(core.CodeConflict, "%s: %s", where, failed.why).WithObject(core.KindService, failed.service).
 			WithHint("the target needs the service's driver and room for its resources, and must meet its constraints. " +
