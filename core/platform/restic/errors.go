@@ -129,6 +129,9 @@ func (r *Repository) explain(command string, said *messages, exit error) error {
 		return core.Errorf(core.CodeInvalid, "%w at %s: %s", ErrNoRepository, Redact(r.Address),
 			strings.TrimRight(cause, "; ")).
 			WithHint("check the address and the credentials; a directory must be the same on all nodes, as with NFS")
+	case strings.Contains(text, "unable to start the sftp session"): // restic may exit before it prints the words of ssh
+		return core.Errorf(core.CodeConflict, "restic %s: %s", command, text).
+			WithHint("root on every node must be able to run `ssh USER@HOST` without a question about a host key or a password")
 	case strings.Contains(text, "already locked"):
 		return core.Errorf(core.CodeConflict, "%w: %s", errLocked, text).
 			WithHint("if that process has ended, its lock expires after 30 minutes")
