@@ -61,3 +61,13 @@ func AddressIPs(r Reader) []string {
 	slices.Sort(ips)
 	return ips
 }
+
+// StandaloneAddresses describes the addresses that a restore has given to a standalone node. It can neither hold nor
+// resume them.
+func StandaloneAddresses(r Reader) (views []core.AddressView) {
+	for _, address := range Addresses.All(r) {
+		address.Paused = ""
+		views = append(views, core.AddressView{Address: address, Holders: []string{}, Nodes: []string{}})
+	}
+	return views
+}

@@ -49,7 +49,7 @@ func TestDataOutlastsItsMachines(t *testing.T) {
 
 	spare.run("rm /home/ops/.bashrc") // its greeting would break sftp
 	repository := "sftp:ops@" + spare.Address() + ":backups"
-	l.fails("echo secret-enough >password; instar backup init -password-file password "+repository, "Host key")
+	l.fails("echo secret-enough >password; instar backup init -password-file password "+repository, "a host key")
 	for _, s := range servers {
 		if s != victim {
 			s.trust(spare)
@@ -61,6 +61,7 @@ func TestDataOutlastsItsMachines(t *testing.T) {
 		failOn(t, s.CutPower(s.patiently()))
 	}
 	spare.install(spare.current)
+	spare.run(`echo 'cluster { listen = "` + spare.Address() + `:4748" }' >>/etc/instar/instard.hcl`)
 	t.Log(spare.run(`systemctl start instard; echo secret-enough >password
 		instar backup restore -all -yes -password-file password -repository ` + repository))
 	c.addRow("restored")

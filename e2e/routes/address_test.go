@@ -19,6 +19,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/e2e/harness"
 	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
@@ -287,6 +288,25 @@ func TestAddressAfterARestore(t *testing.T) {
 	f.stays(holder)
 	f.Must(0, "recovery", "approve", "-yes")
 	f.Await("the address, which the snapshot lacks, is free", func() bool { return len(f.holders()) == 0 })
+}
+
+func TestAddressIsMissedOnAStandaloneNode(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	f := newFloating(t)
+	repository, password := harness.ResticPlace(t)
+	f.Must(0, "apply", "-yes", f.declaration(f.ip))
+	f.Must(0, "backup", "init", repository, "-password-file", password)
+	f.Must(0, "backup", "create")
+
+	alone := harness.StartCluster(t, node.Options{Bin: harness.Built.Bin}, func(string) {})
+	out := alone.Must("backup", "restore", "-all", "-yes", "-repository", repository, "-password-file", password)
+	alone.MustContain(out, "address public ("+f.ip+") does not answer")
+	for _, command := range []string{"status", "cluster check"} {
+		_, out := alone.Instar(strings.Fields(command)...)
+		alone.MustContain(out, "no node holds address public")
+	}
+	alone.Must("address", "remove", "public", "-yes")
 }
 
 func TestAddressRefusalsAndAnotherKeepalived(t *testing.T) {

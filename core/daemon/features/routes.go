@@ -94,7 +94,7 @@ func (a *API) views() deployapi.Views {
 
 func (a *API) addresses(ctx context.Context) []core.AddressView {
 	if a.Addresses == nil {
-		return nil
+		return state.StandaloneAddresses(a.State.View())
 	}
 	return a.Addresses(ctx)
 }

@@ -79,6 +79,9 @@ func CheckStandalone(v *state.View, node string, now time.Time) []core.Risk {
 	for i := range out {
 		out[i].Node = node
 	}
+	for _, address := range state.StandaloneAddresses(v) {
+		out = append(out, ofAddress(&address)...)
+	}
 	return append(out, f.ofBackups()...)
 }
 

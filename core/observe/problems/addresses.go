@@ -24,7 +24,7 @@ func addressRisks(views []core.AddressView) (out []core.Risk) {
 				"%s has no known holder: it may be on %s, where instard does not answer", name, listSome(v.Unreachable))))
 		case len(v.Holders) == 0:
 			out = append(out, about(v.Address.Name, risk(core.ProblemAddress, core.SeverityCritical,
-				"it needs a node with a traffic target, keepalived, and a connected interface in its subnet",
+				"it needs a member of a cluster with a traffic target, keepalived, and a connected interface in its subnet",
 				"no node holds %s: it does not answer", name)))
 		case len(v.Nodes) == 1:
 			out = append(out, about(v.Address.Name, risk(core.ProblemAddress, core.SeverityWarning,

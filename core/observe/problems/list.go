@@ -44,7 +44,7 @@ func (f *Finder) ListWith(ctx context.Context, v *state.View, members *core.Clus
 	group.Go(func() { reports = f.Hosts(ctx) })
 	group.Go(func() { unread = f.Unread(ctx) })
 	if members == nil {
-		members = f.askMembers(ctx)
+		members = f.askMembers(ctx, v)
 	}
 	group.Wait()
 
@@ -61,9 +61,9 @@ func (f *Finder) ListWith(ctx context.Context, v *state.View, members *core.Clus
 	return l
 }
 
-func (f *Finder) askMembers(ctx context.Context) *core.ClusterStatus {
+func (f *Finder) askMembers(ctx context.Context, v *state.View) *core.ClusterStatus {
 	if f.Members == nil {
-		return &core.ClusterStatus{}
+		return &core.ClusterStatus{Addresses: state.StandaloneAddresses(v)}
 	}
 	status, _ := f.Members(ctx) // fails only while the store closes
 	return &status

@@ -203,7 +203,7 @@ func (s *site) sayOutcome(ctx context.Context) {
 	if err != nil {
 		s.report.Warn("the state of the floating addresses is not known: %v", err)
 	}
-	sayPaused(s.report, addresses)
+	sayUnheld(s.report, addresses)
 
 	services, err := connect.All(ctx, s.api.Services, client.List{})
 	if err != nil {
@@ -228,11 +228,14 @@ func (s *site) sayNewerBackup() {
 	}
 }
 
-func sayPaused(report *follow.DataReport, addresses []core.AddressView) {
+func sayUnheld(report *follow.DataReport, addresses []core.AddressView) {
 	for _, v := range addresses {
 		if a := &v.Address; a.Paused != "" {
 			report.Warn("this cluster does not take address %s (%s): %s. Unless this is a trial, free the IP, then: "+
 				"`instar address resume %[1]s`", a.Name, a.IP, a.Paused)
+		} else if len(v.Nodes) == 0 {
+			report.Warn("address %s (%s) does not answer: only a member of a cluster in its subnet can hold it. Point its "+
+				"clients to this machine, or restore on an empty node whose configuration has a cluster block", a.Name, a.IP)
 		}
 	}
 }

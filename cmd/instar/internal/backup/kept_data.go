@@ -16,7 +16,7 @@ import (
 func (u commands) sayNotRestored(c *cli.Context, api *client.Client) {
 	report := follow.NewDataReport(u.UI, c, api)
 	addresses, _ := connect.All(c.Context, api.Addresses, client.List{}) // the status names them, too
-	sayPaused(report, addresses)
+	sayUnheld(report, addresses)
 
 	volumes, err := connect.All(c.Context, api.Volumes, client.List{})
 	if err != nil {
