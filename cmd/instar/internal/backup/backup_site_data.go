@@ -234,8 +234,9 @@ func sayUnheld(report *follow.DataReport, addresses []core.AddressView) {
 			report.Warn("this cluster does not take address %s (%s): %s. Unless this is a trial, free the IP, then: "+
 				"`instar address resume %[1]s`", a.Name, a.IP, a.Paused)
 		} else if len(v.Nodes) == 0 {
-			report.Warn("address %s (%s) does not answer: only a member of a cluster in its subnet can hold it. Point its "+
-				"clients to this machine, or restore on an empty node whose configuration has a cluster block", a.Name, a.IP)
+			report.Warn("address %s (%s) does not answer: only a member of a cluster in its subnet can hold it. Unless "+
+				"this is a trial, point its clients to this machine. Or restore on an empty node whose configuration has a "+
+				"cluster block; that node lacks what is written here meanwhile", a.Name, a.IP)
 		}
 	}
 }
