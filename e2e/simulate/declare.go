@@ -42,6 +42,8 @@ func (d declaration) fileName() string {
 
 func (d declaration) has(edit string) bool { return slices.Contains(d.edits, edit) }
 
+func (d declaration) isBad() bool { return d.has("crash") || d.has("sick") }
+
 // declarationsOf returns the declarations that a step names.
 func declarationsOf(s Step) (all []declaration) {
 	for _, word := range s.Words {

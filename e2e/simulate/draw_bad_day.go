@@ -67,5 +67,8 @@ func (d *drawer) drawBadDay() History {
 	if d.IntN(2) == 0 {
 		add("backup create > $b#; lose-site ANY", "lose-site ANY", "backup create > $b#; lose-site other")
 	}
+	if d.IntN(2) == 0 {
+		add("backup create > $d#; backup drill shop-db -from $d#", "backup create > $d#; apply -rehearse FILE")
+	}
 	return d.History
 }

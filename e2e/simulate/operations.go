@@ -21,6 +21,7 @@ type operation struct {
 	isLoss     bool // data may be gone with a disk
 	needsNodes bool
 	isNew      bool // level 7 lacks it, or one of its flags
+	isNewest   bool // level 10 lacks it, so its programs skip the step
 	isSeamless bool // no request fails while it succeeds (I8)
 }
 
@@ -56,6 +57,10 @@ var operations = []operation{
 		uses: "abort-rollout pause-rollout resume-rollout promote-rollout approve-rollout reject-rollout",
 	},
 	{name: "task", uses: "run-task", draw: drawTask},
+	{
+		name: "run -volumes", uses: "open-session", isNew: true, isNewest: true,
+		draw: oneOf(repairLine, "service scale shop-db 0 -wait; "+repairLine+"; service scale shop-db 1 -wait"),
+	},
 
 	{name: "environment copy", uses: "copy-environment", draw: drawEnvironment},
 	{name: "environment remove", uses: "remove-environment"},
@@ -96,11 +101,18 @@ var operations = []operation{
 	{name: "backup create", uses: "create-backup", promise: saves},
 	{
 		name: "backup restore", uses: "restore-from-backup", promise: restores, isNew: true,
-		draw: oneOf("backup init $DIR/backups -password-file password; backup resume; backup create > $b#; " +
-			"backup restore DATA -from $b# -yes"),
+		draw: oneOf(backupLines + "; backup restore DATA -from $b# -yes"),
 	},
 	{name: "backup restore -all", promise: restoresSite},
 	{name: "backup remove", uses: "remove-backup"},
+	{
+		name: "backup drill", uses: "drill-backup", isNew: true, isNewest: true, isSeamless: true,
+		draw: oneOf(backupLines+"; backup drill", backupLines+"; backup drill SERVICE -from $b#"),
+	},
+	{
+		name: "apply -rehearse", uses: "rehearse", promise: rehearses, isNew: true, isNewest: true, isSeamless: true,
+		draw: oneOf(backupLines + "; apply -rehearse FILE"),
+	},
 	{name: "snapshot save"},
 	{
 		name: "snapshot restore", uses: "restore", promise: restoresCluster,
@@ -141,7 +153,11 @@ var operations = []operation{
 	{name: "follow-advice", isRoutine: true},
 }
 
-const restoreLines = "snapshot restore f# -yes; sleep 2s; recovery approve -yes"
+const (
+	backupLines  = "backup init $DIR/backups -password-file password; backup resume; backup create > $b#"
+	repairLine   = "run -volumes shop-db -- ./witness repair"
+	restoreLines = "snapshot restore f# -yes; sleep 2s; recovery approve -yes"
+)
 
 // operationOf returns the operation with the longest name that begins a step; nil: none.
 func operationOf(s Step) (found *operation) {

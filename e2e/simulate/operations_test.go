@@ -18,14 +18,14 @@ var unused = map[string]string{
 	"it needs an identity provider":        "sign-in",
 	"it needs a Git server that the nodes reach": "delete-source put-source pause-source plan-source resume-source " +
 		"sync-source source-webhook",
-	"it needs a container engine": "describe-images",
-	"it needs a terminal":         "open-session session-input open-exec exec-input",
+	"it needs a container engine": "describe-images open-exec exec-input",
+	"it needs a terminal":         "session-input",
 	"a history is over before a schedule matters": "delete-backup-schedule put-backup-schedule delete-schedule " +
 		"put-schedule pause-task resume-task",
 	"it needs a job that runs long enough": "cancel-backup-job cancel-task-run",
 	"it needs load":                        "resume-scaling override-scaling simulate-scaling",
 	"customers cannot see its effect": "check-backups delete-checkpoint replay-policies save-snapshot " +
-		"drill drill-backup rehearse prune-snapshots verify-snapshot",
+		"drill prune-snapshots verify-snapshot",
 	"members and tokens are fixed when a history begins": "cluster-init cluster-join cluster-leave " +
 		"create-join-token revoke-join-token create-token revoke-token",
 	"a history cannot keep a printed key in a file": "set-recovery-key adopt-secret-keys",

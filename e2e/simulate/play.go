@@ -97,7 +97,7 @@ func (p *player) step(ctx context.Context, s Step) error {
 	typed, isPossible := p.expand(ctx, s)
 	var err error
 	switch {
-	case !isPossible:
+	case !isPossible, o.isNewest && !p.hasDrills(ctx):
 		p.say(s, "skipped")
 		return nil
 	case o.cause != nil:
@@ -112,7 +112,7 @@ func (p *player) step(ctx context.Context, s Step) error {
 	default:
 		c, err = p.typeCommand(ctx, s, typed)
 		if err == nil && p.isBadDay {
-			err = p.followRefusal(ctx, s, c.result)
+			err = errors.Join(p.judgeDrill(s, c.result), p.followRefusal(ctx, s, c.result))
 		}
 	}
 	if err != nil {

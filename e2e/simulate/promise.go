@@ -28,13 +28,12 @@ func (c *claim) rollsOut(service string, versions, secrets []string) {
 
 func applies(c *claim) {
 	for _, d := range declarationsOf(c.Step) {
-		isBad := d.has("crash") || d.has("sick")
 		switch {
 		case c.isFinal && d.has("forbidden") && c.hasPolicy && !slices.Contains(c.beforePolicy, d.version):
 			c.broken = violated("policy", "%s is applied against the policy", d.fileName())
-		case c.isFinal && isBad:
+		case c.isFinal && d.isBad():
 			c.broken = violated("exit", "%s cannot serve, but its apply exits with 0", d.fileName())
-		case isBad, c.services[d.service] == nil: // it never gets a request (I1)
+		case d.isBad(), c.services[d.service] == nil: // it never gets a request (I1)
 		default:
 			c.rollsOut(d.service, []string{d.version}, c.secrets[teamOf(d.service)].allowed())
 			c.serving = append(c.serving, d.service)
@@ -42,6 +41,15 @@ func applies(c *claim) {
 		}
 		if !c.hasPolicy {
 			c.beforePolicy = append(c.beforePolicy, d.version)
+		}
+	}
+}
+
+// rehearses allows no new version: customers must not see one.
+func rehearses(c *claim) {
+	for _, d := range declarationsOf(c.Step) {
+		if c.isFinal && d.isBad() {
+			c.broken = violated("exit", "%s cannot serve, but its rehearsal exits with 0", d.fileName())
 		}
 	}
 }

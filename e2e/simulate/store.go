@@ -177,3 +177,17 @@ func (p *player) judgeBackups(ctx context.Context) error {
 	}
 	return nil
 }
+
+// hasDrills reports whether the programs are of level 11, or newer.
+func (w *world) hasDrills(ctx context.Context) bool {
+	return strings.Contains(w.instar(ctx, 0, parseStep("backup -help"), patience).stdout, "drill")
+}
+
+// judgeDrill demands that the drill of a bad day passes. It has a new backup, from after the repair of a loss.
+func (p *player) judgeDrill(s Step, r result) error {
+	mustPass := s.has("drill") && p.isHealed() && p.answers[db]
+	if mustPass && r.exit == exitFailed {
+		return violated("drill", "%s serves, but the drill of its new backup fails: %s%s", db, r.stdout, r.stderr)
+	}
+	return nil
+}

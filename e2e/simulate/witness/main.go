@@ -1,6 +1,6 @@
 // Command witness is the program of the random operator's services: witness ADDRESS. It answers each request with what
 // it is, and with the numbers in data/numbers, to which a POST adds its body. With the address "call", it only calls
-// the service in CALLS.
+// the service in CALLS; with "repair", it only holds the data for a second.
 //
 // It reports a second writer and the secret of another team in the directory NOTES, which no restore erases, and which
 // all nodes share.
@@ -28,6 +28,9 @@ const numbers = "data/numbers"
 
 var service, instance, secret = os.Getenv("INSTAR_SERVICE"), os.Getenv("INSTAR_INSTANCE"), os.Getenv("SECRET")
 
+// isDrill: it runs in a sandbox, which does not share NOTES.
+var isDrill = os.Getenv("INSTAR_DRILL") != ""
+
 func main() {
 	if err := run(os.Args[1]); err != nil {
 		log.Fatal(err)
@@ -49,7 +52,7 @@ func run(address string) error {
 	if os.Getenv("MODE") == "crash" || strings.HasSuffix(secret, "-wrong") {
 		return errors.New("cannot start, as declared")
 	}
-	if os.Getenv("ONCE") != "" {
+	if os.Getenv("ONCE") != "" && !isDrill {
 		lock, err := syscall.Open(filepath.Join(os.Getenv("NOTES"), service), syscall.O_RDONLY|syscall.O_CREAT, 0o666)
 		if err != nil {
 			return err
@@ -61,8 +64,11 @@ func run(address string) error {
 			return err
 		}
 	}
-	if os.Getenv("MODE") == "late" {
-		time.Sleep(time.Second) //nolint:forbidigo // a slow start, as declared
+	if os.Getenv("MODE") == "late" || address == "repair" {
+		time.Sleep(time.Second) //nolint:forbidigo // slow, as declared
+	}
+	if address == "repair" {
+		return nil
 	}
 	server := http.Server{Addr: address, ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(answer)}
 	return server.ListenAndServe()
@@ -122,7 +128,12 @@ func call(ctx context.Context) (string, error) {
 	return callee.Service, err
 }
 
-func note(file, line string) error { return appendLine(filepath.Join(os.Getenv("NOTES"), file), line) }
+func note(file, line string) error {
+	if isDrill {
+		return nil
+	}
+	return appendLine(filepath.Join(os.Getenv("NOTES"), file), line)
+}
 
 func appendLine(path, line string) error {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o666) //nolint:gosec // users share it
