@@ -51,7 +51,7 @@ type options struct {
 	load    time.Duration
 	scale   int
 	rounds  int
-	move    bool
+	moves   int
 	check   bool
 	adopt   bool
 	images  string
@@ -65,12 +65,12 @@ func main() {
 	flag.DurationVar(&o.load, "load", 30*time.Second, "the length of each measurement of the throughput")
 	flag.IntVar(&o.scale, "scale", 68, "the size of the database, in units of 15 MiB")
 	flag.IntVar(&o.rounds, "rounds", 4, "snapshots of each kind, and turns with and without copies; the medians count")
-	flag.BoolVar(&o.move, "move", true, "also move the volume")
+	flag.IntVar(&o.moves, "moves", 3, "moves of the volume; the median counts")
 	flag.BoolVar(&o.check, "check", true, "also restore a snapshot, and check the database with pg_amcheck")
 	flag.StringVar(&o.images, "images", "/var/tmp", "a folder on a disk for the loop files")
 	flag.BoolVar(&o.adopt, "adopt", true, "also compare an adoption with cp -a, in the folder of -images")
 	limit := flag.Duration("limit", runLimit, "fail after this time")
-	report.ParseFlags("-scale 2 -rounds 1 -load 4s -copies btrfs -files 3000")
+	report.ParseFlags("-scale 2 -rounds 1 -moves 1 -load 4s -copies btrfs -files 3000")
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	ctx, cancel := context.WithTimeoutCause(ctx, *limit, fmt.Errorf("not finished after %s: raise -limit", *limit))
@@ -136,7 +136,7 @@ func measure(ctx context.Context, system string, o options, withSmall bool, unti
 	}
 	if withSmall {
 		small := o
-		small.scale, small.rounds = 1, 1
+		small.scale, small.rounds, small.moves = 1, 1, min(1, o.moves)
 		_, r.small, err = runOperations(ctx, db, small, []string{"freeze"}, until)
 		if err != nil {
 			return r, err
@@ -166,7 +166,7 @@ func runOperations(ctx context.Context, db *database, o options, ways []string, 
 		}
 		return err
 	}
-	if o.move {
+	for range o.moves {
 		to, err := db.otherNode(ctx)
 		if err == nil {
 			err = record("move", "volume", "move", service, "-to", to, "-yes")
