@@ -83,7 +83,8 @@ type proposed struct {
 	patch    *core.PatchSpec
 	served   bool // the revision has had the traffic before
 
-	startWithout []string // as in core.Declared
+	startWithout []string          // as in core.Declared
+	adopt        map[string]string // as in core.Declared
 }
 
 // addSet adds a set with its plan.
@@ -95,7 +96,7 @@ func (p *proposal) addSet(set core.Set, plan *core.Plan) {
 		p.services[i] = proposed{
 			name: d.Name, action: sp.Action, count: sp.Count, spec: &d.Spec, scale: d.Scale, patch: d.Patch,
 		}
-		p.services[i].startWithout = d.StartWithout
+		p.services[i].startWithout, p.services[i].adopt = d.StartWithout, d.Adopt
 		if sp.Action == core.ActionReturn || sp.Action == core.ActionScale {
 			p.services[i].revision = sp.To
 		}

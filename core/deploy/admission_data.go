@@ -169,15 +169,28 @@ func compareVolume(r state.Reader, service string, had *core.VolumeSpec, next *c
 }
 
 // dataOfPredecessors returns the data of services that a new one seems to replace under another name: they have a
-// similar volume, and are deleted, or lose a route or a caller to the new one.
+// similar volume, and are deleted or dropped, or lose a route or a caller to the new one.
 func dataOfPredecessors(r state.Reader, p *proposal, s *proposed) (left []leftData) {
 	for _, vol := range similarVolumes(r, s.name, s.spec) {
 		svc, exists := state.Services.Get(r, vol.Service)
-		if p.mayChange(vol.Service) && (!exists || svc.Deleting || takesOver(r, p, s, &svc)) {
+		isGone := !exists || svc.Deleting || isOwnerDropped(r, p, s, &vol)
+		if p.mayChange(vol.Service) && (isGone || takesOver(r, p, s, &svc)) {
 			left = append(left, predecessorData(s.name, &vol))
 		}
 	}
 	return left
+}
+
+// isOwnerDropped reports whether the files that declare the new service s do not have the owner of a volume any more.
+// Compose files, whose volumes all have an original, declare their whole project, also if they prune nothing.
+func isOwnerDropped(r state.Reader, p *proposal, s *proposed, vol *core.Volume) bool {
+	if slices.Contains(p.prunes, vol.Service) {
+		return true
+	}
+
+	isDeclared := slices.ContainsFunc(p.services, func(other proposed) bool { return other.name == vol.Service })
+	isSibling := s.spec.Project != "" && servingSpec(r, vol.Service).Project == s.spec.Project
+	return isSibling && !isDeclared && s.adopt[vol.Name] != ""
 }
 
 func predecessorData(service string, vol *core.Volume) leftData {

@@ -100,3 +100,21 @@ func TestARenamedServiceDoesNotStartEmpty(t *testing.T) {
 	wantLeft(t, o, "volume:db/data", proposeSpec("pg", plain))
 	wantLeft(t, o, "", proposeSpec("pg", withVolumes(core.VolumeSpec{Name: "data", Path: "other"})))
 }
+
+func TestADroppedServiceIsAPredecessor(t *testing.T) {
+	o := served(t)
+	spec := withVolumes(core.VolumeSpec{Name: "data", Path: "data"})
+	spec.Project = "shop"
+	o.serveSpec(t, "db", "n1", spec)
+
+	pg := proposeSpec("pg", spec)
+	wantLeft(t, o, "", pg)
+	pruning := &proposal{kind: kindApply, services: []proposed{pg}, prunes: []string{"db"}}
+	if checkDataKept(o.state.View(), pruning) == nil {
+		t.Error("the successor of a pruned service starts empty")
+	}
+
+	pg.adopt = map[string]string{"data": "engine:shop_data"}
+	wantLeft(t, o, "volume:db/data", pg)
+	wantLeft(t, o, "", pg, proposeSpec("db", spec))
+}
