@@ -62,6 +62,21 @@ func TestNewVersionRenamesNothing(t *testing.T) {
 	}
 }
 
+func TestAnotherNameOfAVolumeIsNoted(t *testing.T) {
+	const db = "db: {image: db, volumes: ['data:/db']}"
+	o := Options{IsSource: true, Existing: specsOf(t, Options{}, db)}
+
+	for settings, isNoted := range map[string]bool{"": false, "name: feature": true} {
+		r, err := importFiles(t, "services: {"+db+"}\nvolumes: {data: {"+settings+"}}\n", o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(fmt.Sprint(r.Notes), "keeps the data of volume shop-db/data") != isNoted {
+			t.Errorf("with %q: %v", settings, r.Notes)
+		}
+	}
+}
+
 func TestImageAddsPortsAndVolumes(t *testing.T) {
 	image := core.Image{TCPPorts: []int{80, 7001}, Volumes: []string{"/cache", "/data"}}
 	specs := specsOf(t, Options{Images: map[string]core.Image{"shop-web": image, "shop-many": image}},
