@@ -137,6 +137,7 @@ func Import(ctx context.Context, o Options) (*Result, error) {
 	c.noteKeys()
 	c.noteNetworks()
 	c.noteBlankVariables()
+	c.noteCutValues()
 	c.writeFile(locals)
 	return &c.result, nil
 }

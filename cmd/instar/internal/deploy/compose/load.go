@@ -52,10 +52,13 @@ type input struct {
 	project   *types.Project
 	skipped   []key               // keys that are not converted
 	inserted  map[string][]string // by the text of a command: the variables that were replaced by their values
+	unset     []unsetVariable
 }
 
+// unsetVariable is a variable that one of EnvFiles uses, and that has no value at that place.
+type unsetVariable struct{ file, name string }
+
 func load(ctx context.Context, o Options) (*input, error) {
-	logrus.SetOutput(io.Discard) // compose-go warns there; the notes say the same with a position
 	in := &input{
 		Options: o, dir: filepath.Dir(o.Files[0]), env: types.Mapping{}, inserted: map[string][]string{},
 		references: references{numbers: map[reference]int{}},
@@ -89,12 +92,20 @@ func load(ctx context.Context, o Options) (*input, error) {
 
 // readEnvironment ignores the shell's variables, so that the same files always give the same result.
 func (in *input) readEnvironment() error {
+	logrus.SetOutput(io.Discard) // compose-go warns there, with parts of passwords; the notes have a position instead
+
 	if len(in.EnvFiles) == 0 && isFile(filepath.Join(in.dir, ".env")) {
 		in.EnvFiles = []string{filepath.Join(in.dir, ".env")}
 	}
 	in.env["PWD"], _ = filepath.Abs(in.dir)
 	for _, file := range in.EnvFiles {
-		err := readEnvFile(in.env, file, "", types.Mapping(in.Variables).Resolve)
+		err := readEnvFile(in.env, file, "", func(name string) (string, bool) {
+			value, isGiven := in.Variables[name]
+			if _, isSet := in.env[name]; !isGiven && !isSet {
+				in.unset = append(in.unset, unsetVariable{file, name})
+			}
+			return value, isGiven
+		})
 		if err != nil {
 			return err
 		}

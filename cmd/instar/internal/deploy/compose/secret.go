@@ -136,6 +136,9 @@ func (c *converter) concealEnv(s *service, name, value string) {
 		}
 		c.note(s.key("environment", name), "it has no value. To give it one, declare a secret, and use it in env")
 	default:
+		if c.plain(value) != "" && c.contains(value, func(ref reference) bool { return ref.presence == blank }) {
+			c.note(s.key("environment", name), "a $ begins a variable without a value. To keep the $, write $$")
+		}
 		s.env[name] = c.password(name, value)
 	}
 }

@@ -111,6 +111,21 @@ func (c *converter) noteBlankVariables() {
 	}
 }
 
+// noteCutValues names the lines of EnvFiles that use a variable without a value or a default. It does not name the
+// "variable", which is often the end of a password with a $.
+func (c *converter) noteCutValues() {
+	for _, v := range c.unset {
+		text, _ := readText(v.file) // it was read before
+		use := regexp.MustCompile(fmt.Sprintf(`(?m)^(?:export )?([\w.-]+) *[=:].*\$(%s\b|\{%[1]s\})`,
+			regexp.QuoteMeta(v.name)))
+		for _, at := range use.FindAllSubmatchIndex(text, -1) {
+			line := strings.Count(string(text[:at[0]]), "\n") + 1
+			c.noteAt(entry{file: v.file, line: line, key: key{string(text[at[2]:at[3]])}}, Broken,
+				"a part is MISSING, because a $ begins a variable without a value. To keep the $, use single quotes")
+		}
+	}
+}
+
 var envNameRE = regexp.MustCompile(`^[A-Za-z_][\w.-]*$`)
 
 // readEnv merges env_file and environment.
