@@ -3,6 +3,7 @@ package deploy
 import (
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -40,6 +41,7 @@ func (o *adoption) setting(value string) string {
 
 // findOriginals decides for each volume of a service whether it adopts data, and on which node.
 func (t *takeover) findOriginals(ctx context.Context, d *core.Declared) error {
+	var missing []*adoption
 	for _, v := range d.Spec.Volumes {
 		o := &adoption{Declared: d, block: v, id: v.ID(d.Name), source: d.Adopt[v.Name]}
 		o.stored, _ = state.Volumes.Get(t.r, o.id)
@@ -59,8 +61,12 @@ func (t *takeover) findOriginals(ctx context.Context, d *core.Declared) error {
 			continue
 		}
 
+		refused := len(t.refusals)
 		found := t.chooseHolder(o, t.ask(ctx, d, o.original(), "", true))
 		if found == nil {
+			if o.isAnonymous() && len(t.refusals) == refused {
+				missing = append(missing, o)
+			}
 			continue
 		}
 		if err := t.checkOtherUsers(o, found.Source); err != nil {
@@ -68,7 +74,53 @@ func (t *takeover) findOriginals(ctx context.Context, d *core.Declared) error {
 		}
 		t.adopt(o, found)
 	}
+
+	for _, o := range missing {
+		t.checkEmptyAnonymous(ctx, o)
+	}
 	return nil
+}
+
+// checkEmptyAnonymous refuses an empty anonymous volume in which a program may look for the data that it had (I11).
+// Images declare such volumes, so the user may not know of them.
+func (t *takeover) checkEmptyAnonymous(ctx context.Context, o *adoption) {
+	wasRemoved := o.stored.Removed > 0
+	if wasRemoved || slices.Contains(o.StartWithout, core.WithoutAny) {
+		return
+	}
+
+	startEmpty := "to start with an empty " + o.block.Path + ", " + o.setting("null")
+	svc, _ := state.Services.Get(t.r, o.Name)
+	had := volumesWithData(t.r, &svc, o.Name, &o.Spec)
+	for _, v := range o.Spec.Volumes {
+		switch {
+		case v.ReadOnly || v.Name == o.block.Name:
+		case slices.ContainsFunc(had, func(h core.VolumeSpec) bool { return isSameData(&h, &v) }):
+			t.refuse(o.Name, "if the image has moved its VOLUME, keep the old image, or migrate the data as the "+
+				"image's manual says; "+startEmpty,
+				"service %q may not find its data: that is in %s, and %s would be a new, empty volume",
+				o.Name, v.Path, o.block.Path)
+			return
+		case t.wasNestedWith(ctx, o, v):
+			t.refuse(o.Name, "find it with `docker volume ls -f dangling=true`, and "+o.setting(`"engine:ID"`)+"; "+startEmpty,
+				"service %q may not find its data: Compose has kept %s in an anonymous volume, not in the one at %s, "+
+					"and its container is removed", o.Name, o.block.Path, v.Path)
+			return
+		}
+	}
+}
+
+// wasNestedWith reports whether a container of Compose seems to have had an anonymous volume inside or around v.
+func (t *takeover) wasNestedWith(ctx context.Context, o *adoption, v core.VolumeSpec) bool {
+	below, isInside := strings.CutPrefix(o.block.Path, v.Path+"/")
+	if isInside && path.IsAbs(v.Source) {
+		v.Source = path.Join(v.Source, below) // the engine has left its mount point there
+		return slices.ContainsFunc(t.ask(ctx, o.Declared, v, "", false), hasData)
+	}
+
+	isAround := strings.HasPrefix(v.Path, o.block.Path+"/")
+	isAdopted := slices.ContainsFunc(t.found, func(f foundVolume) bool { return f.service == o.Name && f.declared == v })
+	return isAdopted && (isInside || isAround)
 }
 
 // chooseHolder returns the answer of the one node that has an original; nil if there is none.
