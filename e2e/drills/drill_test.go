@@ -209,3 +209,29 @@ func TestDrillOutlivesItsLeader(t *testing.T) {
 	harness.FailOn(t, victim.Start(ctx))
 	s.Await("the start to remove an old sandbox", func() bool { return !harness.Exists(sandboxes[0]) })
 }
+
+// The hint of a drill that does not fit ends its problem.
+func TestServicesAreDrilledInTurn(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	need.Root(t)
+	disk := t.TempDir()
+	harness.Execute(t, "mount", "-t", "tmpfs", "-o", "size=256m", "small", disk)
+	t.Cleanup(func() { harness.FailOn(t, syscall.Unmount(disk, 0)) })
+
+	s := newSite(t, processTarget+fmt.Sprintf("drills { dir = %q }\n", disk))
+	for _, name := range []string{"first", "second"} {
+		s.ApplyDiary(harness.Diary{Name: name, Volume: "data", Word: "x"})
+		harness.ScriptIn(t, s.Node.DataDir(), "yes | head -c 120M >volumes/"+name+"/data/1/file")
+	}
+	s.backUp()
+
+	const problem = "the backups are not tested"
+	s.expect(1, "backup drill", "name fewer services")
+	s.expect(0, "backup drill first")
+	s.expect(0, "status", problem)
+	s.expect(0, "backup drill second")
+	if status := s.Must("status"); strings.Contains(status, problem) {
+		t.Error(status)
+	}
+}

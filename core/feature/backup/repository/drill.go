@@ -180,12 +180,30 @@ func noteDrill(r state.Reader, stored *core.BackupRepository, job *core.BackupJo
 	}
 	stored.Drills = drills
 
+	// Services that do not fit into one sandbox are drilled one after the other.
+	isPart := !isWhole && job.Report.Failure == ""
+	if isPart && areAllDrilled(r, drills, stored.Failing[core.BackupDrill].Since) {
+		noteFailure(stored, core.BackupDrill, "", now)
+	}
+
 	stored.Schedules = slices.Clone(stored.Schedules)
 	for i := range stored.Schedules {
 		if s := &stored.Schedules[i]; s.Drill != nil && covers(named, s.Drill.Services) {
 			s.Drilled = now
 		}
 	}
+}
+
+// areAllDrilled reports whether each service has a result from after a time, and one of them is good.
+func areAllDrilled(r state.Reader, drills map[string]core.LastDrill, since time.Time) bool {
+	hasServed := false
+	for name := range state.Services.All(r) {
+		if !drills[name].At.After(since) {
+			return false
+		}
+		hasServed = hasServed || drills[name].Outcome.IsGood()
+	}
+	return hasServed
 }
 
 func mergeDrill(last, next core.LastDrill) core.LastDrill {
