@@ -156,6 +156,48 @@ func TestApt(t *testing.T) {
 	}
 }
 
+// offer begins a script that fills the mirror, with calls of: offer NAME VERSION DEPENDENCY.
+const offer = `umask 022; mkdir -p empty/DEBIAN; : >Packages
+offer() {
+  printf 'Package: %s\nVersion: %s\nDepends: %s\nArchitecture: all\nMaintainer: none\nDescription: none\n' "$@" |
+    tee empty/DEBIAN/control >>Packages
+  dpkg-deb -Znone --build empty $1.deb
+  printf 'Filename: %s\nSize: %s\nSHA256: %.64s\n\n' $1.deb $(wc -c <$1.deb) "$(sha256sum $1.deb)" >>Packages
+}
+`
+
+func TestAptWithNewDependencies(t *testing.T) {
+	soak.Only(t)
+	site := startSite(t)
+	_, err := site.Shell(t.Context(), offer+"offer tool 1:6.0-1 bash")
+	must(t, err)
+	must(t, site.Build(t.Context(), "parent", "FROM "+distro.Image, "COPY tool.deb /", "RUN dpkg -i /tool.deb"))
+	packages := []derive.Package{{Name: distro.Package, Type: "deb"}, {Name: "tool", Type: "deb"}}
+
+	const major = "tool=1:60.1-1 is another major version"
+	for name, c := range map[string]struct{ offers, versions, failure string }{
+		"minor":    {offers: "offer tool 1:6.1-1 new; offer libgreeting 1.1 new", versions: "1.1 1:6.1-1"},
+		"major":    {offers: "offer tool 1:60.1-1 new", failure: major},
+		"indirect": {offers: "offer tool 1:60.1-1 new; offer libgreeting 1.1 'tool (>= 1:60)'", failure: major},
+		"others":   {offers: "offer tool 1:60.1-1 new; offer libgreeting 2 bash", versions: "2 1:6.0-1"},
+		"unmet":    {offers: "offer tool 1:6.1-1 absent", failure: "apt keeps tool back"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, err := site.Shell(t.Context(), offer+"offer new 1 bash; "+c.offers)
+			must(t, err)
+			b := newBuilder(t, site.Engine, map[string]string{"APT_SOURCES": site.Sources()})
+			id, err := b.Upgrade(t.Context(), "parent", packages)
+			if c.failure != "" {
+				wantError(t, err, c.failure)
+				return
+			}
+
+			must(t, err)
+			wantOutput(t, site, id, "dpkg-query -Wf '${Version} ' libgreeting tool", c.versions)
+		})
+	}
+}
+
 // buildRPMs installs version 1 of a package, and puts version 2 into the repository /repo.
 const buildRPMs = `RUN for v in 1 2; do \
   printf 'Name: greeting\nVersion: %s\nRelease: 1\nSummary: s\nLicense: MIT\nBuildArch: noarch\n' $v >/spec && \

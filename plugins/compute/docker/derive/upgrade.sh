@@ -47,6 +47,43 @@ apt_get() {
   apt-get -q -o Dir::State::lists=$work/lists -o Dir::Cache=$work -o Acquire::Languages=none "$@"
 }
 
+plan_apt() { logged apt_get --simulate "$@" || fail "apt cannot plan the upgrade: $(complaint)"; }
+
+# planned prints NAME=VERSION for each upgrade in a plan of apt.
+planned() { sed -n 's/^Inst \([^ ]*\) \[[^ ]*\] (\([^ ]*\) .*/\1=\2/p'; }
+
+# choose_apt sets wanted. It takes only what an upgrade of all packages offers, because a named one could be held.
+choose_apt() {
+  plan_apt --with-new-pkgs upgrade
+  offers=$(planned <$work/log)
+  kept=$(sed -n '/kept back:$/,/^[^ ]/s/^  //p' $work/log | tr ' ' '\n' | grep -Fx "$deb")
+
+  # Another major version that needs new packages is no fix: it replaces a vendor's build by that of the distribution.
+  majors=$(sed '/^Inst [^ ]* \[\([0-9:]*\)\([^0-9: ][^ ]*\)\{0,1\}\] (\1[^0-9:]/d' $work/log | planned)
+  if [ -n "$majors" ] && grep -q '^Inst [^ ]* (' $work/log; then
+    plan_apt upgrade
+    majors=$(echo "$majors" | grep -Fxv "$(planned <$work/log)")
+  else
+    majors=
+  fi
+
+  wanted='' refused=''
+  for offer in $offers; do
+    case $IFS$deb$IFS in *"$IFS${offer%%[:=]*}$IFS"*) ;; *) continue ;; esac
+    if [ -n "$majors" ]; then
+      plan_apt --no-install-recommends install "$offer"
+      major=$(planned <$work/log | grep -Fx "$majors") && refused=$major && continue
+    fi
+    wanted=$wanted$IFS$offer
+  done
+  [ -z "$wanted" ] || return 0
+
+  held=$(apt-mark showhold | grep -Fx "$deb") && fail "the image holds $(words "$held") at its version (apt-mark hold)"
+  [ -z "$refused" ] || fail "$(words "$refused") is another major version, with new packages: build the image again"
+  [ -z "$kept" ] || fail "apt keeps $(words "$kept") back: it cannot meet the dependencies of the mirror's version"
+  fail "the mirror offers no upgrade of $(words "$deb")"
+}
+
 upgrade_apt() {
   mkdir -p $work/lists/partial $work/archives/partial
   printf '%s\n' "${APT_SOURCES-}" >$work/sources.list
@@ -55,16 +92,7 @@ upgrade_apt() {
     fail "the mirror cannot be read: $(complaint)"
   fi
 
-  # Only what a plain upgrade offers: a named package could replace a vendor's build, or a held one.
-  logged apt_get --simulate --with-new-pkgs upgrade || fail "apt cannot plan the upgrade: $(complaint)"
-  wanted=
-  for offer in $(sed -n 's/^Inst \([^ ]*\) \[[^ ]*\] (\([^ ]*\) .*/\1=\2/p' $work/log); do
-    case $IFS$deb$IFS in *"$IFS${offer%%[:=]*}$IFS"*) wanted=$wanted$IFS$offer ;; esac
-  done
-  if [ -z "$wanted" ]; then
-    held=$(apt-mark showhold | grep -Fx "$deb") && fail "the image holds $(words "$held") at its version (apt-mark hold)"
-    fail "the mirror offers no upgrade of $(words "$deb")"
-  fi
+  choose_apt
 
   # A package must not start its daemon.
   printf '#!/bin/sh\nexit 101\n' >$work/policy && chmod +x $work/policy
