@@ -61,7 +61,7 @@ func TestBackupOfOneNode(t *testing.T) {
 		b.FailsSaying([]string{"backup", "restore", "db", "-yes"}, "restic")
 		b.MustContain(b.InVolume("cat log"), "newest")
 		wantTree(b, saved)
-		b.FailsSaying([]string{"backup", "check"}, "restic check")
+		b.MustContain(b.MustFail("backup", "check"), "restic check", "move each damaged pack")
 		_, status := b.Instar("status")
 		b.MustContain(status, "the check of the backups fails")
 	})

@@ -135,6 +135,10 @@ func (r *Repository) explain(command string, said *messages, exit error) error {
 	case strings.Contains(text, "already locked"):
 		return core.Errorf(core.CodeConflict, "%w: %s", errLocked, text).
 			WithHint("if that process has ended, its lock expires after 30 minutes")
+	case strings.Contains(text, "repository contains errors"):
+		return core.Errorf(core.CodeConflict, "restic %s: %s", command, text).
+			WithHint("move each damaged pack out of the repository, and run `instar backup create`, which saves its data " +
+				"again; if the check still fails, older backups need data that is gone")
 	}
 	return core.Errorf(core.CodeConflict, "restic %s: %s", command, text)
 }

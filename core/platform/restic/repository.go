@@ -59,15 +59,15 @@ func (r *Repository) Prune(ctx context.Context) error {
 }
 
 // Check verifies the structure of the repository, and reads a percentage of its data. Only reading finds a damaged
-// pack.
-func (r *Repository) Check(ctx context.Context, percent int) error {
+// pack. It waits for the lock of another process until that is stale, and meanwhile calls onLocked, which may be nil.
+func (r *Repository) Check(ctx context.Context, percent int, onLocked func()) error {
 	args := []string{"check"}
 	if percent > 0 {
 		args = append(args, fmt.Sprintf("--read-data-subset=%d%%", percent))
 	}
 	uncached := *r
 	uncached.CacheDir = "" // restic would make a new cache in it, which a kill leaves behind
-	return uncached.runLocked(ctx, call{args: args, yields: true}, 0)
+	return uncached.runLocked(ctx, call{args: args, yields: true, onLocked: onLocked}, staleAfter)
 }
 
 func readJSON[T any](ctx context.Context, r *Repository, args ...string) (value T, err error) {

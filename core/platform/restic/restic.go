@@ -52,6 +52,9 @@ type call struct {
 	yields bool // it gets the processor after the services
 	// allowsVanished accepts a snapshot that lacks only files that were deleted before restic could read them.
 	allowsVanished bool
+
+	onMessage func(line []byte) // gets each line of standard error; may be nil
+	onLocked  func()            // is called while it waits for a lock that is not stale; may be nil
 }
 
 // run runs restic, and returns its messages as an error if it fails.
@@ -76,6 +79,9 @@ func (r *Repository) run(ctx context.Context, c call) error {
 			giveUp()
 		}
 		said.add(line)
+		if c.onMessage != nil {
+			c.onMessage(line)
+		}
 	}
 	cmd := exec.CommandContext(attempt, args[0], args[1:]...)
 	cmd.Dir, cmd.Env = c.dir, r.environment()
@@ -145,6 +151,9 @@ func (r *Repository) runLocked(ctx context.Context, c call, patience time.Durati
 		err := r.run(ctx, c)
 		if !errors.Is(err, errLocked) || attempt > 0 && time.Now().After(deadline) {
 			return err
+		}
+		if attempt > 0 && c.onLocked != nil {
+			c.onLocked()
 		}
 		if err := pause.Wait(ctx); err != nil {
 			return err

@@ -66,11 +66,10 @@ func TestRepository(t *testing.T) {
 		locks, _ := filepath.Glob(filepath.Join(r.Address, "locks", strings.Repeat("?", 64)))
 		return len(locks) > 0
 	})
-	if err := r.Check(ctx, 100); !errors.Is(err, errLocked) {
+	if err := r.Prune(ctx); !errors.Is(err, errLocked) {
 		t.Fatalf("with the lock of a running process: %v", err)
 	}
-	_, _ = holder.Process.Kill(), holder.Wait()
-	must(t, r.Check(ctx, 100))
+	must(t, r.Check(ctx, 100, func() { _, _ = holder.Process.Kill(), holder.Wait() }))
 }
 
 func TestWithoutRestic(t *testing.T) {

@@ -12,12 +12,18 @@ import (
 // that they belong together.
 func (r *runner) check(ctx context.Context, job *core.BackupJob) error {
 	repository, catalog, err := r.list(ctx)
-	if err == nil {
-		err = repository.Check(ctx, job.Percent)
-	}
 	if err != nil {
 		return err
 	}
+
+	defer r.progress.Delete(job.Name)
+	sayLocked := func() {
+		r.progress.Store(job.Name, "another process has locked the repository, which can delay the check by 30 minutes")
+	}
+	if err := repository.Check(ctx, job.Percent, sayLocked); err != nil {
+		return err
+	}
+
 	own := catalog.Backups(r.Node.ClusterID())
 	for _, summary := range own {
 		backup, err := catalog.ReadSaved(ctx, repository, summary.Name)

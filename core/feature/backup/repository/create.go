@@ -22,17 +22,8 @@ import (
 
 // create makes a backup. It returns both the backup and an error if that is saved, but lacks something.
 func (r *runner) create(ctx context.Context, job *core.BackupJob) (*core.Backup, error) {
-	err := r.write(ctx, func(tx *state.Tx) error {
-		current, _ := state.BackupJobs.Get(tx, job.Name)
-		if current.IsRunning() && len(transfersOf(tx, job.Name)) == 0 {
-			state.BackupJobs.Put(tx, job.Name, current) // conflicts with a cancellation
-			for _, t := range planBackup(tx, job.Name) {
-				state.BackupTransfers.Put(tx, t.ID(), t)
-			}
-		}
-		return nil
-	})
-	if err != nil {
+	packs := r.forgetLostPacks(ctx, job)
+	if err := r.planTransfers(ctx, job); err != nil {
 		return nil, err
 	}
 	transfers, err := r.runTransfers(ctx, job)
@@ -49,16 +40,24 @@ func (r *runner) create(ctx context.Context, job *core.BackupJob) (*core.Backup,
 	if err != nil {
 		return nil, err
 	}
+
 	backup, added := newIndex(job, transfers)
 	backup.Omitted = excludedVolumes(r.State.View())
+	if packs.gap != "" {
+		lack(backup, "packs", packs.gap)
+	}
 	index, err := r.saveIndex(ctx, repository, &secret, backup)
 	if err != nil {
 		return nil, err
 	}
+
 	job.Result = fmt.Sprintf("backup %s is saved: %.1f MiB, of which %.1f MiB are new", job.Name,
 		float64(backup.Bytes)/(1<<20), float64(min(added+index.Added, backup.Bytes))/(1<<20))
 	replaced := describeReplaced(transfers)
 	job.Result += replaced
+	if packs.warning != "" {
+		job.Result += "; warning: " + packs.warning
+	}
 	for _, part := range backup.Parts {
 		for _, warning := range part.Warnings {
 			job.Result += "; warning about " + part.Text() + ": " + warning
@@ -73,6 +72,20 @@ func (r *runner) create(ctx context.Context, job *core.BackupJob) (*core.Backup,
 	}
 	return backup, fmt.Errorf("backup %s is saved, but lacks %s%s",
 		job.Name, strings.Join(english.Shorten(gaps, 5), "; "), replaced)
+}
+
+// planTransfers writes the transfers of a backup, unless an earlier leader has done that.
+func (r *runner) planTransfers(ctx context.Context, job *core.BackupJob) error {
+	return r.write(ctx, func(tx *state.Tx) error {
+		current, _ := state.BackupJobs.Get(tx, job.Name)
+		if current.IsRunning() && len(transfersOf(tx, job.Name)) == 0 {
+			state.BackupJobs.Put(tx, job.Name, current) // conflicts with a cancellation
+			for _, t := range planBackup(tx, job.Name) {
+				state.BackupTransfers.Put(tx, t.ID(), t)
+			}
+		}
+		return nil
+	})
 }
 
 // describeReplaced names the instances that a backup has replaced, each after a semicolon.
