@@ -49,6 +49,8 @@ type Config struct {
 	Mesh    *mesh.Mesh // nil: the node is standalone
 	History *measure.History
 	Dirs    []string // whose file systems are measured
+	// DriverDirs returns further such directories. It may be nil.
+	DriverDirs func() []string
 	// Uncopied returns that field of the Report. It may be nil.
 	Uncopied func() map[core.Digest]string
 }

@@ -19,6 +19,9 @@ type cpuTimes struct{ busy, idle float64 }
 // usage measures the machine. It leaves out what it cannot read.
 func (r *Reporter) usage(view *state.View) core.MachineUsage {
 	dirs := r.cfg.Dirs
+	if r.cfg.DriverDirs != nil {
+		dirs = slices.Concat(dirs, r.cfg.DriverDirs())
+	}
 	node, _ := state.Nodes.Get(view, r.cfg.Node)
 	if slices.ContainsFunc(node.Targets, func(t core.Target) bool { return t.Driver == "docker" }) {
 		dirs = append(slices.Clip(dirs), dockerDir)

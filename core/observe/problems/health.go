@@ -136,6 +136,9 @@ func (h *health) unhealthyRisk(v *state.View, inst *state.UnwellInstance) (r cor
 		}
 	case reported.Healthy:
 		r = h.risk(core.ProblemInstanceUnreachable, firewallHint(inst.Node), "requests do not reach node "+inst.Node)
+	case reported.Phase == core.InstanceCreating:
+		r = h.risk(core.ProblemUnhealthy, "if this lasts, correct the cause on "+inst.Node, "an instance has not started")
+		r.Since, r.Next = reported.Updated, "keeps trying"
 	default:
 		r = h.risk(core.ProblemUnhealthy, "read `instar logs "+h.svc.Name+"`, and check what the program depends on",
 			"its health check fails")

@@ -139,6 +139,18 @@ func TestWhatIsAProblem(t *testing.T) {
 	}
 }
 
+func TestUncreatedInstanceIsNotBlamedOnItsCheck(t *testing.T) {
+	w := newWorld()
+	w.starts()
+	w.status.Phase, w.now = core.InstanceCreating, noon.Add(2*time.Minute)
+	s, _ := w.start(t)
+
+	risks := healthRisks(s.View(), w.now)
+	if len(risks) != 1 || !strings.HasSuffix(risks[0].Message, "an instance has not started") {
+		t.Errorf("got %+v", risks)
+	}
+}
+
 func TestOnlyLastingChangesAreRecorded(t *testing.T) {
 	w := newWorld()
 	s, f := w.start(t)

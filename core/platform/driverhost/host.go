@@ -208,19 +208,39 @@ func (h *Host) Targets() []core.Target {
 
 // IsAddressOnDemand reports whether a compute target says that this machine has an address only while instances run.
 func (h *Host) IsAddressOnDemand(nodeAddress string) bool {
+	return slices.ContainsFunc(h.healthAttributes(), func(attributes map[string]string) bool {
+		return attributes[sdk.NodeAddress] == nodeAddress && attributes[sdk.NodeAddressOnDemand] == "true"
+	})
+}
+
+// storageAttribute of a target's health names the directory of this machine that has the disks of its instances.
+const storageAttribute = "storage.dir"
+
+// StorageDirs returns the directories in which the targets keep the disks of their instances.
+func (h *Host) StorageDirs() (dirs []string) {
+	for _, attributes := range h.healthAttributes() {
+		if dir := attributes[storageAttribute]; dir != "" {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
+}
+
+// healthAttributes returns the attributes of each target whose driver runs.
+func (h *Host) healthAttributes() (all []map[string]string) {
 	h.mu.Lock()
 	list := h.sorted()
 	h.mu.Unlock()
-	return slices.ContainsFunc(list, func(t *target) bool {
+
+	for _, t := range list {
 		t.mu.Lock()
 		s := t.current
 		t.mu.Unlock()
-		if s == nil {
-			return false
+		if s != nil {
+			all = append(all, s.state().Attributes)
 		}
-		attributes := s.state().Attributes
-		return attributes[sdk.NodeAddress] == nodeAddress && attributes[sdk.NodeAddressOnDemand] == "true"
-	})
+	}
+	return all
 }
 
 // Close ends the supervision. The processes continue. It returns after the last write to disk.
