@@ -51,8 +51,14 @@ func (t *target) stopAndRemove(ctx context.Context, id string, m *machine, grace
 		m.examineMounts() // while virtiofsd runs
 	}
 
-	if m != nil && m.state == libvirt.DomainRunning && grace > 0 {
+	canShutDown := m != nil && (m.state == libvirt.DomainRunning || m.isSuspended())
+	if canShutDown && grace > 0 {
 		err := t.call(ctx, grace+changeTimeout, func(api *libvirt.Libvirt) error {
+			if m.isSuspended() {
+				if err := api.DomainResume(m.domain); err != nil && !isAnswer(err) {
+					return err
+				}
+			}
 			return shutDown(ctx, api, m.domain, grace)
 		})
 		if err != nil {
@@ -97,6 +103,7 @@ func (t *target) remove(ctx context.Context, id string) error {
 			return err
 		}
 		if m == nil {
+			t.outOfSpace.Delete(id)
 			return errors.Join(t.seeds.Remove(id), durable.RemoveTree(t.instanceDir(id)))
 		}
 		err = t.call(ctx, changeTimeout, func(api *libvirt.Libvirt) error {

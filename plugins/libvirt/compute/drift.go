@@ -62,7 +62,7 @@ func (m *machine) drift() (changes []string) {
 	if id := m.definition.ID; id != nil && *id != int(m.record.Boot) {
 		changes = append(changes, "the virtual machine was stopped and started again")
 	}
-	if m.state == libvirt.DomainPaused && libvirt.DomainPausedReason(m.reason) == libvirt.DomainPausedIoerror {
+	if m.isPausedBy(libvirt.DomainPausedIoerror) {
 		changes = append(changes, "QEMU has paused the virtual machine after an error of its disk; the storage may be full")
 	}
 	now := hardwareOf(&m.definition)

@@ -19,6 +19,9 @@ import (
 
 const healthEvery = 2 * time.Second
 
+// storageAttribute of the health names a directory whose free space the daemon watches.
+const storageAttribute = "storage.dir"
+
 // firmwareBudget is the CPU time in which the firmware of a machine without disks must give up. Emulation needs a tenth
 // of it. Some nested hypervisors offer a KVM that needs much more, and in which Linux never starts. CPU time, unlike a
 // timeout, does not depend on the load of the node.
@@ -156,7 +159,7 @@ func (t *target) health(ctx context.Context) sdk.Health {
 	if err != nil {
 		return sdk.Health{Reason: err.Error()}
 	}
-	attributes := map[string]string{"accelerator": "kvm"}
+	attributes := map[string]string{"accelerator": "kvm", storageAttribute: t.config.Storage}
 	if h.withoutKVM != "" {
 		attributes["accelerator"] = "emulation (" + h.withoutKVM + ")"
 	}

@@ -55,6 +55,8 @@ type record struct {
 // needsAddress reports whether the instance has ports whose addresses are unknown.
 func (r *record) needsAddress() bool { return len(r.Addresses) < len(r.Ports) }
 
+func (r *record) isCreating() bool { return !r.Started || r.needsAddress() || r.Awaits != stageNone }
+
 // text returns the record as the content of an XML element.
 func (r *record) text() (string, error) {
 	data, err := json.Marshal(r) // it escapes <, > and &
@@ -68,6 +70,8 @@ type machine struct {
 	record     record
 	state      libvirt.DomainState
 	reason     int32 // its type depends on the state
+	// isOutOfSpace is set if the driver has ended the machine because its storage was full.
+	isOutOfSpace bool
 }
 
 // domainName returns the name of an instance's domain. libvirt refuses a second domain with the same name.
@@ -145,6 +149,7 @@ func (t *target) find(ctx context.Context, id string) (found *machine, err error
 				return err
 			}
 			if t.isOwn(m) {
+				t.endIfStorageFull(api, m)
 				found = m
 			}
 		}
@@ -180,6 +185,7 @@ func (t *target) listAll(ctx context.Context) (all []*machine, err error) {
 				return err
 			}
 			if t.isOwn(m) {
+				t.endIfStorageFull(api, m)
 				all = append(all, m)
 			}
 		}
@@ -225,7 +231,7 @@ func (m *machine) instance(table *processTable) sdk.Instance {
 	switch {
 	case m.hasExited():
 		i.State, i.Exit = sdk.StateExited, m.exit()
-	case !r.Started || r.needsAddress() || r.Awaits != stageNone:
+	case r.isCreating():
 		i.State = sdk.StateCreating
 	default:
 		i.State, i.Drift.Changes = sdk.StateRunning, m.drift()
@@ -233,6 +239,9 @@ func (m *machine) instance(table *processTable) sdk.Instance {
 		i.Cgroup = processes.cgroup
 		for _, dir := range processes.unserved() {
 			i.Drift.Changes, i.Drift.Urgent = append(i.Drift.Changes, "the virtiofsd for "+dir+" has ended"), true
+		}
+		if bridge := m.lostBridge(); bridge != "" {
+			i.Drift.Changes, i.Drift.Urgent = append(i.Drift.Changes, "it is disconnected from the bridge "+bridge), true
 		}
 	}
 	i.Fingerprint = m.fingerprint(i.Drift.Changes)
@@ -246,6 +255,11 @@ func (m *machine) exit() *sdk.Exit {
 	if status, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 8); err == nil {
 		return &sdk.Exit{Code: int(status), Message: fmt.Sprintf("exited with status %d", status)}
 	}
+	if m.isOutOfSpace {
+		storage := filepath.Join(m.record.Dir, "../../..")
+		return &sdk.Exit{Code: -1, Message: "the guest could not write to its disk, because " + storage + " was full"}
+	}
+
 	message := "the virtual machine has stopped"
 	switch libvirt.DomainShutoffReason(m.reason) {
 	case libvirt.DomainShutoffShutdown:

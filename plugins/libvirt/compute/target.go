@@ -46,6 +46,8 @@ type session struct {
 	probing keyed.Mutex  // held while the host is probed
 	pruning sync.RWMutex // Create holds it for reading
 	changes atomic.Int64 // counts the calls of Create and Destroy that have ended
+	// outOfSpace has the ids of the machines that a full storage has ended. Their records may be on the same disk.
+	outOfSpace sync.Map
 }
 
 // openTarget returns the first target of a session.
