@@ -2,7 +2,7 @@
 version: "2"
 
 run:
-  timeout: 90m # in CI it has the lowest priority, beside the tests
+  timeout: 30m
 
 linters:
   default: none
