@@ -118,3 +118,14 @@ func TestJudgeAtRest(t *testing.T) {
 		wantCheck(t, name, errors.Join(err, j.seeAtRest(&core.Status{Services: []core.ServiceView{view}}, db, a)), c.check)
 	}
 }
+
+func TestOnlyScalingThatWaitsPromisesAnAnswer(t *testing.T) {
+	t.Parallel()
+	for line, want := range map[string]int{"service scale shop-db 1": 0, "service scale shop-db 1 -wait": 1} {
+		c := &claim{judge: newJudge(), Step: parseStep(line), isFinal: true}
+		scales(c)
+		if len(c.serving) != want {
+			t.Errorf("after %s, these must serve: %v", line, c.serving)
+		}
+	}
+}

@@ -100,6 +100,10 @@ func restoresCluster(c *claim) {
 }
 
 func scales(c *claim) {
+	if !c.has("-wait") { // it returns when the count is stored
+		return
+	}
+
 	if c.has("0") {
 		c.silent = []string{c.service()}
 	} else {
