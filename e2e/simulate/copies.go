@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -53,7 +54,14 @@ func (w *world) isWriterOff(ctx context.Context) bool {
 	}
 	i := w.index(home)
 	hasData := slices.ContainsFunc(w.surveyDisk(i), func(p place) bool { return p.kind == inVolume })
-	return w.faults[i] == lost || w.faults[i] == "vanish" || !hasData
+	return w.faults[i] == lost || w.faults[i] == "vanish" || !hasData || w.failsWithoutVolume(ctx)
+}
+
+// failsWithoutVolume reports whether db has no healthy instance, and the status blames a volume that its node lacks.
+func (w *world) failsWithoutVolume(ctx context.Context) bool {
+	status, _ := w.api().Status(ctx) // without an answer it has no problems
+	isBlamed := strings.Contains(problemsText(&status, ""), "its data is missing")
+	return isBlamed && !slices.ContainsFunc(status.Services, isHealthyDatabase)
 }
 
 // awaitCopy waits until a copy of db has all writes so far. It must come if db serves, and another node has room.
