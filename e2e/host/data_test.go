@@ -14,10 +14,9 @@ import (
 )
 
 // PostgreSQL keeps its rows and its floating address while it is moved, loses its machine, and loses its site. The
-// fourth machine stores the backups, and then becomes the new site.
+// fourth machine stores the backups, and then becomes the new site. Four machines need two cores, so it runs alone.
 func TestDataOutlastsItsMachines(t *testing.T) {
 	soak.Only(t, soak.Host)
-	t.Parallel()
 	servers := newServers(t, host.Debian13, 4)
 	site, spare := servers[:3], servers[3]
 	bootBare(servers...)
