@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"strconv"
@@ -265,7 +266,8 @@ func (f *Forwarding) explainNoLeader(ctx context.Context) error {
 	return f.noLeader.explanation
 }
 
-var errDeposed = errors.New("the node is no longer the leader")
+// errDeposed is a cancellation, so a handler that returns it as the cause of its context reports an unknown outcome.
+var errDeposed = fmt.Errorf("the node is no longer the leader: %w", context.Canceled)
 
 // whileLeading returns a context that ends soon after a node has lost the leadership. Such a node cannot commit the
 // request, and may never answer.
