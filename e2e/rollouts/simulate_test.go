@@ -25,6 +25,11 @@ func TestBadDaysOfTheRandomOperator(t *testing.T) {
 	replayHistories(t, "simulate/testdata/bad-days/*.txtar")
 }
 
+// failingSteps has, by history, the number of its commands that must fail.
+var failingSteps = map[string]int{
+	"volume-newer-than-backups.txtar": 1, // the backup beside the lost node is incomplete
+}
+
 func replayHistories(t *testing.T, pattern string) {
 	need.Root(t)
 	witness := t.TempDir()
@@ -41,7 +46,7 @@ func replayHistories(t *testing.T, pattern string) {
 			harness.FailOn(t, err)
 			config := simulate.Config{Bin: harness.Built.Bin, Witness: witness, CommandLimit: harness.Patience, Out: t.Output()}
 			outcome, err := simulate.Play(t.Context(), config, history)
-			if err != nil || len(outcome.Succeeded) != len(history.Steps) {
+			if err != nil || len(outcome.Succeeded) != len(history.Steps)-failingSteps[filepath.Base(file)] {
 				t.Errorf("%d steps have succeeded: %v\n%s", len(outcome.Succeeded), err, outcome.Logs)
 			}
 		})
