@@ -65,11 +65,11 @@ func failsOverByHand(r *harness.Replicated, system, method string) {
 	c.Judge(time.Now())
 	harness.FailOn(r.T, r.Nodes[home].StartAgain(r.Ctx))
 	snapshot := awaitAbandoned(r, home, move, lost)
+	awaitNoData(r, holder) // the drained node keeps its copy until another one is current
 	now, copied := r.AwaitCopies()
 	if now != third || copied != home {
 		r.T.Errorf("the volume is on %s, and its copy on %s", r.Names[now], r.Names[copied])
 	}
-	awaitNoData(r, holder)
 	r.Must("volume", "restore", "db", snapshot, "-yes")
 	r.AwaitCopies()
 	r.Says("old   by "+method, "status")
