@@ -75,7 +75,7 @@ func (c *converter) keepName(v *volume) {
 				had.ID(u.name))
 		case v.isNamed() && v.adopt != core.EngineVolume+c.project.Name+"_"+v.id:
 			c.note(key{"volumes", v.id, "name"}, "it keeps the data of volume %s, also if this name has changed. For "+
-				"other data, remove that volume, or apply as another project with -name", had.ID(u.name))
+				"other data, apply as another project with -name", had.ID(u.name))
 		}
 		v.name, v.keptOwner, v.wasShared = had.Name, owner, had.Shared
 		return
