@@ -8,7 +8,7 @@ import (
 	"libvirt.org/go/libvirtxml"
 )
 
-// lostBridge returns the bridge that a running machine is no longer connected to, or "". A network or bridge that is
+// lostBridge returns the bridge that a running machine is disconnected from, or "". A network or bridge that is
 // stopped and started again has lost its guests, and their definitions do not show that.
 func (m *machine) lostBridge() string {
 	for _, i := range m.definition.Devices.Interfaces {

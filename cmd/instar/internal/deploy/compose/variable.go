@@ -115,7 +115,7 @@ func (c *converter) noteBlankVariables() {
 // "variable", which is often the end of a password with a $.
 func (c *converter) noteCutValues() {
 	for _, v := range c.unset {
-		text, _ := readText(v.file) // it was read before
+		text, _ := readText(v.file) // the loader reports an unreadable file
 		use := regexp.MustCompile(fmt.Sprintf(`(?m)^(?:export )?([\w.-]+) *[=:].*\$(%s\b|\{%[1]s\})`,
 			regexp.QuoteMeta(v.name)))
 		for _, at := range use.FindAllSubmatchIndex(text, -1) {
