@@ -1,4 +1,5 @@
 // Package btrfs creates subvolumes and their snapshots, and sends them to other machines, with the program btrfs.
+// It also finds the changed ranges of a file without reading it.
 package btrfs
 
 import (

@@ -2,7 +2,6 @@ package transfer
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"crypto/aes"
 	"crypto/cipher"
@@ -11,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net"
 	"os"
 	"time"
@@ -18,42 +18,52 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/instarhq/instar/core/platform/btrfs"
 	"github.com/instarhq/instar/core/platform/volumedir"
 )
 
 // A database changes pages in place. rsync searches for each of them at every offset, which is many times slower than
 // reading the file. So the target sends a sum for each block that it has, and the source answers with those that
-// differ. Both sides read their files at the same time.
+// differ. Both sides read their files at the same time. If the target knows the layout that its version had on the
+// source's btrfs, it sends that instead, and only the changes are read.
 const (
 	blockSize  = 8 << 10
 	windowSize = 32 * blockSize // is read at once, and has one message in each direction
 	sumSize    = 16
-	// largeFile is the size from which a file that the target has already goes this way.
+	// largeFile is the size from which a file goes this way.
 	largeFile = 1 << 20
+	// flushEvery is the number of answers after which the disk begins to write them.
+	flushEvery = 32
 )
 
-// blockRequest begins the connection. For each file, the sums of its windows follow, and then empty ones.
+// blockRequest begins the connection. For each file without a layout, the sums of its windows follow, and then empty
+// ones.
 type blockRequest struct {
-	Key   [16]byte
-	Files []string
+	Key          [16]byte
+	Files        []string
+	Layouts      map[string]*btrfs.Layout
+	WantsLayouts bool
 }
 
-// blockAnswer has the blocks of a window that differ, or ends a file.
+// blockAnswer has about a window of blocks that differ, or ends a file.
 type blockAnswer struct {
 	Runs []blockRun
 	End  *fileEnd
 }
 
 type blockRun struct {
-	At     int64
-	Data   []byte
-	IsHole bool // of one block, instead of Data
+	At   int64
+	Data []byte
+	Hole int64 // instead of Data: its length, of at most a block
 }
 
 type fileEnd struct {
-	IsMissed bool // the source could not open it
-	Size     int64
-	Modified time.Time
+	IsMissed    bool // the source could not open it
+	Size        int64
+	Modified    time.Time
+	Mode        fs.FileMode
+	User, Group uint32
+	Layout      *btrfs.Layout // of exactly what was sent; valid when the last file has ended
 }
 
 // summer computes GMACs. With a key that the programs of a volume cannot know, they cannot make two blocks collide. It
@@ -99,21 +109,18 @@ func (p *puller) copyBlocks(ctx context.Context, files []string) (missed []strin
 	}
 	defer func() { _ = conn.Close() }()
 
+	asked := blockRequest{Files: files, Layouts: p.takeLayouts(files), WantsLayouts: p.isAhead}
 	err = LimitSilence(context.WithoutCancel(ctx), conn, func(_ context.Context, conn net.Conn) error {
-		group.Go(func() error { return p.sendSums(conn, files) })
-		group.Go(func() error {
-			in := gob.NewDecoder(conn)
-			for _, name := range files {
-				if err := p.receiveBlocks(in, name); errors.Is(err, errMissed) {
-					missed = append(missed, name)
-				} else if err != nil {
-					return fmt.Errorf("receive %s: %w", name, err)
-				}
-			}
-			return nil
+		group.Go(func() error { return p.sendSums(conn, &asked) })
+		group.Go(func() (err error) {
+			missed, err = p.receiveFiles(gob.NewDecoder(conn), files)
+			return err
 		})
 		return group.Wait()
 	})
+	if err != nil {
+		clear(p.layouts)
+	}
 	return missed, err
 }
 
@@ -129,8 +136,7 @@ func (p *puller) openFile(name string) (*os.File, error) {
 	return os.OpenFile(path, os.O_RDWR, 0)
 }
 
-func (p *puller) sendSums(conn io.Writer, files []string) error {
-	asked := blockRequest{Files: files}
+func (p *puller) sendSums(conn io.Writer, asked *blockRequest) error {
 	_, _ = rand.Read(asked.Key[:]) // it never fails
 	s, err := newSummer(asked.Key)
 	if err != nil {
@@ -142,7 +148,10 @@ func (p *puller) sendSums(conn io.Writer, files []string) error {
 	if err := out.Encode(asked); err != nil {
 		return err
 	}
-	for _, name := range files {
+	for _, name := range asked.Files {
+		if asked.Layouts[name] != nil {
+			continue
+		}
 		if err := p.sendFileSums(out, s, name); err != nil {
 			return err
 		}
@@ -174,133 +183,74 @@ func (p *puller) sendFileSums(out *gob.Encoder, s *summer, name string) error {
 
 var errMissed = errors.New("the source cannot open the file")
 
-func (p *puller) receiveBlocks(in *gob.Decoder, name string) (err error) {
+func (p *puller) receiveFiles(in *gob.Decoder, files []string) (missed []string, err error) {
+	room := p.roomForExtents()
+	for _, name := range files {
+		end, err := p.receiveBlocks(in, name)
+		switch {
+		case err != nil:
+			return nil, fmt.Errorf("receive %s: %w", name, err)
+		case end.IsMissed:
+			missed = append(missed, name)
+		case end.Layout != nil && len(end.Layout.Extents) <= room:
+			room -= len(end.Layout.Extents) + extentsPerFile
+			p.keepLayout(name, end.Layout)
+		}
+	}
+	return missed, nil
+}
+
+func (p *puller) receiveBlocks(in *gob.Decoder, name string) (_ *fileEnd, err error) {
 	f, err := p.openFile(name)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 
-	var a blockAnswer
-	for a.End == nil {
-		a = blockAnswer{}
+	for count := 1; ; count++ {
+		var a blockAnswer
 		if err := in.Decode(&a); err != nil {
-			return err
+			return nil, err
 		}
 		for _, run := range a.Runs {
 			if err := run.write(f); err != nil {
-				return err
+				return nil, err
 			}
 		}
-	}
 
-	if a.End.IsMissed {
-		return errMissed
+		// The disk begins while the rest comes. Pull syncs in the end.
+		if a.End != nil || count%flushEvery == 0 {
+			_ = unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE)
+		}
+		if a.End != nil {
+			return a.End, a.End.apply(f)
+		}
 	}
-	if err := f.Truncate(a.End.Size); err != nil {
+}
+
+func (e *fileEnd) apply(f *os.File) error {
+	if e.IsMissed {
+		return nil
+	}
+	if err := f.Truncate(e.Size); err != nil {
 		return err
 	}
 
-	// The disk begins while the next file comes. Pull syncs in the end.
-	_ = unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE)
-	return os.Chtimes(f.Name(), time.Time{}, a.End.Modified)
+	// A copy ahead must be usable if its source is lost. The last pass sets all metadata, and reports failures.
+	_ = f.Chown(int(e.User), int(e.Group))
+	_ = f.Chmod(e.Mode.Perm())
+	return os.Chtimes(f.Name(), time.Time{}, e.Modified)
 }
 
 var zeroBlock [blockSize]byte
 
 func (r blockRun) write(f *os.File) error {
-	if r.IsHole {
-		if unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, r.At, blockSize) == nil {
+	if r.Hole > 0 {
+		if unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, r.At, r.Hole) == nil {
 			return nil
 		}
-		r.Data = zeroBlock[:]
+		r.Data = zeroBlock[:min(r.Hole, blockSize)]
 	}
 	_, err := f.WriteAt(r.Data, r.At)
 	return err
-}
-
-// blockSender is the source's side.
-type blockSender struct {
-	*summer
-	root *os.Root
-	in   *gob.Decoder
-	out  *gob.Encoder
-}
-
-func serveBlocks(conn net.Conn, dir string) (err error) {
-	s := blockSender{in: gob.NewDecoder(conn), out: gob.NewEncoder(conn)}
-	var asked blockRequest
-	if err := s.in.Decode(&asked); err != nil {
-		return err
-	}
-	s.summer, err = newSummer(asked.Key)
-	if err != nil {
-		return err
-	}
-
-	s.root, err = os.OpenRoot(dir)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = s.root.Close() }() // only read
-	for _, name := range asked.Files {
-		if err := s.sendFile(name); err != nil {
-			return fmt.Errorf("send %s: %w", name, err)
-		}
-	}
-	return nil
-}
-
-func (s *blockSender) sendFile(name string) error {
-	end := fileEnd{IsMissed: true}
-	f, err := s.root.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0)
-	if err == nil {
-		defer func() { _ = f.Close() }() // only read
-		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
-			end = fileEnd{Size: info.Size(), Modified: info.ModTime()}
-		}
-	}
-
-	hasHoles := !isDense(s.root, name)
-	for at, hasSums := int64(0), true; hasSums || at < end.Size; at += windowSize {
-		var theirs []byte
-		if hasSums {
-			if err := s.in.Decode(&theirs); err != nil {
-				return err
-			}
-			hasSums = len(theirs) > 0
-		}
-
-		data, ours, err := s.next(io.NewSectionReader(f, at, max(0, end.Size-at)))
-		if err != nil {
-			return err
-		}
-		if runs := findRuns(at, data, ours, theirs, hasHoles); runs != nil {
-			if err := s.out.Encode(blockAnswer{Runs: runs}); err != nil {
-				return err
-			}
-		}
-	}
-	return s.out.Encode(blockAnswer{End: &end})
-}
-
-// findRuns returns the blocks of the window at an offset whose sums differ.
-func findRuns(at int64, data, ours, theirs []byte, hasHoles bool) (runs []blockRun) {
-	for begin := 0; begin < len(data); begin += blockSize {
-		block, sum := data[begin:min(begin+blockSize, len(data))], begin/blockSize*sumSize
-		offset, last := at+int64(begin), len(runs)-1
-
-		switch {
-		case sum < len(theirs) && bytes.HasPrefix(theirs[sum:], ours[sum:sum+sumSize]):
-		case hasHoles && bytes.HasPrefix(zeroBlock[:], block):
-			if sum < len(theirs) { // after its end, the target gets a hole by itself
-				runs = append(runs, blockRun{At: offset, IsHole: true})
-			}
-		case last >= 0 && runs[last].At+int64(len(runs[last].Data)) == offset:
-			runs[last].Data = data[runs[last].At-at : begin+len(block)]
-		default:
-			runs = append(runs, blockRun{At: offset, Data: block})
-		}
-	}
-	return runs
 }

@@ -72,6 +72,7 @@ func TestPullRepeatsWhatAChangeHasBroken(t *testing.T) {
 	p := newPair(t)
 	source := &volumedirtest.Tree{T: t, Dir: p.from}
 	source.Write("large", noise(4<<20))
+	must(t, os.Link(source.Path("large"), source.Path("second"))) // so that rsync copies it
 
 	var once sync.Once
 	_, err := transfer.Pull(t.Context(), p.dial, p.to, volumedir.Mark{}, func(received int64) {

@@ -49,7 +49,12 @@ func PullBlocks(ctx context.Context, dial func(context.Context) (net.Conn, error
 }
 
 func (p *puller) run(ctx context.Context, to string, since volumedir.Mark) (volumedir.Mark, error) {
+	if p.layouts = since.Received; p.layouts == nil {
+		p.layouts = map[string]volumedir.Received{}
+	}
+
 	next, err := p.pull(ctx, to, since)
+	next.Received = p.layouts
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
@@ -60,7 +65,8 @@ type puller struct {
 	dial     func(context.Context) (net.Conn, error)
 	progress func(bytes int64)
 	received int64
-	target   *os.File // locked
+	target   *os.File                      // locked
+	layouts  map[string]volumedir.Received // changed in place, so that an earlier mark has none that is outdated
 
 	onlyBlocks, isAhead bool
 }
@@ -110,7 +116,9 @@ func (p *puller) copyOnce(ctx context.Context, since volumedir.Mark, before answ
 	}
 	options := []string{"--delete", "--whole-file", "--sparse"}
 	if p.isAhead {
-		options = append(options, fmt.Sprint("--max-size=", largeFile))
+		options = append(options, fmt.Sprint("--max-size=", largeFile-1))
+	} else {
+		clear(p.layouts)
 	}
 	err := p.runRsync(ctx, nil, options...)
 	switch {
@@ -147,6 +155,7 @@ func (p *puller) copyChanged(ctx context.Context, since volumedir.Mark) (volumed
 	defer sparse.close()
 	dir, large := p.target.Name(), map[string]answer{}
 	listForRsync := func(a answer) error {
+		delete(p.layouts, string(a.Path))
 		if a.Dense {
 			return dense.add(dir, a.Path)
 		}

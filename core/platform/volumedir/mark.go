@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/instarhq/instar/core/platform/btrfs"
 	"github.com/instarhq/instar/core/platform/systemd"
 )
 
@@ -28,6 +29,14 @@ type Mark struct {
 	// State is that of the Journal of a mirror, and Paths has the names of large files by inode. Both are for transfers.
 	State string            `json:"state,omitempty"`
 	Paths map[uint64]string `json:"-"`
+	// Received has, by path, the large files that a transfer has copied from btrfs.
+	Received map[string]Received `json:"-"`
+}
+
+// Received is a file of a copy, and the layout that its content had on the source.
+type Received struct {
+	File   fs.FileInfo
+	Layout *btrfs.Layout
 }
 
 const (

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -76,18 +75,9 @@ func refreshCases(t *testing.T, root string) {
 	}
 }
 
-// mountNew returns a new file system in a file.
 func mountNew(t *testing.T, kind string) string {
 	need.Root(t)
-	image, dir := filepath.Join(t.TempDir(), "image"), t.TempDir()
-	must(t, errors.Join(os.WriteFile(image, nil, 0o600), os.Truncate(image, 1<<30)))
-	for _, command := range [][]string{{need.Program(t, "mkfs."+kind), "-q", image}, {"mount", "-o", "loop", image, dir}} {
-		if out, err := exec.Command(command[0], command[1:]...).CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v: %s", command, err, out)
-		}
-	}
-	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
-	return dir
+	return volumedirtest.MountNew(t, need.Program(t, "mkfs."+kind), "defaults")
 }
 
 func TestRefreshSharesBlocks(t *testing.T) {
