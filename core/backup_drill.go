@@ -101,5 +101,6 @@ type LastDrill struct {
 	ServiceDrill           // without the output of programs, which the job has
 	At           time.Time `json:"at"`
 	Backup       string    `json:"backup,omitempty"`
-	Good         time.Time `json:"good,omitzero"` // when it last had a good outcome
+	Good         time.Time `json:"good,omitzero"`         // when it last had a good outcome
+	GoodBackup   string    `json:"good_backup,omitempty"` // the backup of that outcome
 }

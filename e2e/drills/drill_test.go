@@ -108,6 +108,34 @@ func TestFailedDrillIsReported(t *testing.T) {
 	s.WantExit(2, "", "plan", bad.Write(t, s.Dir))
 }
 
+// Backups of damaged data must not displace the last one that works.
+func TestLastGoodBackupDoesNotExpire(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	s := newSite(t, processTarget)
+	s.ApplyDiary(harness.Diary{Name: "db", Volume: "data", Word: "x"})
+	s.backUp()
+	awaitDrill := func(outcome core.DrillOutcome) (last core.LastDrill) {
+		s.Await("a drill that has "+string(outcome), func() bool {
+			repository, err := s.Node.API.BackupRepository(t.Context())
+			last = repository.Drills["db"]
+			return err == nil && last.Outcome == outcome
+		})
+		return last
+	}
+
+	s.Must("backup", "schedule", "often", "-at", "* * * * *", "-keep-last", "1", "-drill")
+	awaitDrill(core.DrillStarted)
+	harness.ScriptIn(t, s.Node.DataDir(), "cd volumes/db/data/1; rm log; mkdir log")
+	good := awaitDrill(core.DrillFailed).GoodBackup
+
+	s.Must("backup", "schedule", "often", "-at", "@yearly")
+	_, status := s.Instar("status")
+	s.MustContain(status, good)
+	s.Must("backup", "restore", "db", "-from", good, "-yes")
+	harness.ScriptIn(t, s.Node.DataDir(), "test -f volumes/db/data/1/log")
+}
+
 func TestSecondSite(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()

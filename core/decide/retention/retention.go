@@ -4,6 +4,7 @@ package retention
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -36,6 +37,34 @@ func Expired(schedules []core.BackupSchedule, backups []core.BackupSummary) (nam
 		}
 	}
 	return names
+}
+
+// LastGood says, by name, why a backup must not expire: all newer ones may be useless (I15).
+func LastGood(r *core.BackupRepository, backups []core.BackupSummary) map[string]string {
+	reasons := map[string]string{}
+	if check, fails := r.Failing[core.BackupCheck]; fails {
+		for _, b := range backups {
+			if b.Time.Before(check.Since) {
+				reasons[b.Name] = "a check has failed, and newer backups may be damaged"
+			}
+		}
+	}
+
+	for _, service := range slices.Sorted(maps.Keys(r.Drills)) {
+		last := r.Drills[service]
+		// One drill by hand must not keep a backup forever.
+		isInDoubt := last.Outcome == core.DrillFailed || hasScheduledDrill(r, service)
+		if isInDoubt && last.GoodBackup != "" {
+			reasons[last.GoodBackup] = "it is the last one with a good drill of " + service
+		}
+	}
+	return reasons
+}
+
+func hasScheduledDrill(r *core.BackupRepository, service string) bool {
+	return slices.ContainsFunc(r.Schedules, func(s core.BackupSchedule) bool {
+		return s.Drill != nil && (len(s.Drill.Services) == 0 || slices.Contains(s.Drill.Services, service))
+	})
 }
 
 func where(all []core.BackupSummary, passes func(core.BackupSummary) bool) []core.BackupSummary {

@@ -1,6 +1,8 @@
 package retention
 
 import (
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -47,5 +49,32 @@ func TestOnlyACompleteBackupMovesTheDeadline(t *testing.T) {
 	r.Complete = day(4, 3)
 	if got := Deadline(&r); !got.Equal(day(5, 9)) {
 		t.Errorf("after a complete one: %v", got)
+	}
+}
+
+func TestLastGood(t *testing.T) {
+	backups := []core.BackupSummary{
+		{Name: "c", Time: time.Unix(30, 0)}, {Name: "b", Time: time.Unix(20, 0)}, {Name: "a", Time: time.Unix(10, 0)},
+	}
+	for name, c := range map[string]struct {
+		outcome   core.DrillOutcome
+		scheduled *core.BackupDrillRequest
+		failing   core.BackupAction
+		want      string
+	}{
+		"one good drill by hand":    {core.DrillPassed, nil, core.BackupPrune, ""},
+		"a failed drill by hand":    {core.DrillFailed, nil, "", "a"},
+		"the next drill is to come": {core.DrillPassed, &core.BackupDrillRequest{}, "", "a"},
+		"drills of another service": {core.DrillPassed, &core.BackupDrillRequest{Services: []string{"web"}}, "", ""},
+		"a failed check":            {core.DrillPassed, nil, core.BackupCheck, "a b"},
+	} {
+		r := &core.BackupRepository{
+			Schedules: []core.BackupSchedule{{Drill: c.scheduled}},
+			Failing:   map[core.BackupAction]core.Failing{c.failing: {Since: time.Unix(25, 0)}},
+			Drills:    map[string]core.LastDrill{"db": {ServiceDrill: core.ServiceDrill{Outcome: c.outcome}, GoodBackup: "a"}},
+		}
+		if got := strings.Join(slices.Sorted(maps.Keys(LastGood(r, backups))), " "); got != c.want {
+			t.Errorf("%s: %q stay, want %q", name, got, c.want)
+		}
 	}
 }

@@ -22,9 +22,13 @@ func OfDrills(r state.Reader, now time.Time) (out []core.Risk) {
 
 	for _, name := range slices.Sorted(maps.Keys(repository.Drills)) {
 		if last, _ := state.LastDrill(r, name); last.Outcome == core.DrillFailed {
+			result := last.Text()
+			if last.GoodBackup != "" && last.GoodBackup != last.Backup {
+				result += "; its last good drill was of backup " + last.GoodBackup
+			}
 			out = append(out, serviceRisk(name, core.ProblemDrillFailed, core.SeverityCritical,
 				"remove the cause, then: instar backup create; instar backup drill "+name,
-				"the drill of %s at %s has %s", name, last.At.Format(layout), last.Text()))
+				"the drill of %s at %s has %s", name, last.At.Format(layout), result))
 		}
 	}
 

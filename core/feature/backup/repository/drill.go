@@ -211,9 +211,9 @@ func mergeDrill(last, next core.LastDrill) core.LastDrill {
 		return last
 	}
 
-	next.Good = last.Good
+	next.Good, next.GoodBackup = last.Good, last.GoodBackup
 	if next.Outcome.IsGood() {
-		next.Good = next.At
+		next.Good, next.GoodBackup = next.At, next.Backup
 	}
 	if next.Failure != nil {
 		next.Failure = &core.Failure{Message: next.Failure.Message}

@@ -72,6 +72,11 @@ func (r *runner) prune(ctx context.Context, job *core.BackupJob) error {
 		return fmt.Errorf("nothing is deleted: %w", err)
 	}
 
+	var spared string
+	if job.Backup == "" {
+		names, spared = r.spareLastGood(catalog, names)
+	}
+
 	indexes, parts := catalog.Snapshots(names...)
 	if job.Backup == "" {
 		var services []string
@@ -81,7 +86,7 @@ func (r *runner) prune(ctx context.Context, job *core.BackupJob) error {
 		parts = append(parts, catalog.Abandoned(r.Node.ClusterID(), services)...)
 	}
 	if stored, _ := state.BackupRepository(r.State.View()); len(names)+len(parts)+len(stored.Failing) == 0 {
-		job.Result = "no backup has expired"
+		job.Result = "no backup has expired" + spared
 		return nil
 	}
 
@@ -91,7 +96,7 @@ func (r *runner) prune(ctx context.Context, job *core.BackupJob) error {
 			return err
 		}
 	}
-	job.Result = "deleted " + english.Count(len(names), "backup")
+	job.Result = "deleted " + english.Count(len(names), "backup") + spared
 	return repository.Prune(ctx)
 }
 
@@ -118,6 +123,25 @@ func (r *runner) chooseDeletions(
 	expired := retention.Expired(stored.Schedules, catalog.Backups(r.Node.ClusterID()))
 	protected := r.protectedBackups(catalog)
 	return slices.DeleteFunc(expired, func(name string) bool { return protected[name] != "" }), catalog, nil
+}
+
+// spareLastGood returns the expired backups that may go. It also says why the others stay, after a semicolon.
+func (r *runner) spareLastGood(catalog backupindex.Catalog, expired []string) (names []string, spared string) {
+	stored, _ := state.BackupRepository(r.State.View())
+	reasons := retention.LastGood(&stored, catalog.Backups(r.Node.ClusterID()))
+
+	var notes []string
+	for _, name := range expired {
+		if reasons[name] == "" {
+			names = append(names, name)
+		} else {
+			notes = append(notes, name+" stays, because "+reasons[name])
+		}
+	}
+	for _, note := range english.Shorten(notes, 3) {
+		spared += "; " + note
+	}
+	return names, spared
 }
 
 // forget removes snapshots, and checks that they are gone: restic 0.14 exits with 0 if the store refuses to delete.
