@@ -45,6 +45,8 @@ func FirstBackupHint(r Reader, vol *core.Volume) string {
 		return "instar backup init ADDRESS, then instar backup schedule"
 	case repository.Excludes(vol.ID()) || !LastBackup(r, vol).IsZero():
 		return ""
+	case repository.RestoredFrom != "" && vol.Source != "": // the restored state is older than the end of that backup
+		return ""
 	case repository.Paused:
 		return "instar backup resume, then instar backup create"
 	}

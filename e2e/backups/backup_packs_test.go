@@ -46,7 +46,7 @@ func checkLostPacks(b *harness.BackedUp) {
 	// A pack that is cut off counts as lost.
 	harness.ScriptIn(b.T, b.Repository, "truncate -s 1M "+largestPack)
 	b.MustContain(b.Must("backup", "create"), "the store has lost 1 pack")
-	b.MustContain(b.Must("backup", "create"), "the last check has failed")
+	b.MustContain(b.Must("backup", "create"), "! backup", "the last check has failed")
 	b.InVolume("rm large")
 	b.Must("backup", "restore", "db", "-yes")
 	b.MustContain(b.InVolume("cksum large"), sum)

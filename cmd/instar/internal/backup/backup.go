@@ -104,6 +104,14 @@ func (u commands) followJob(c *cli.Context, api *client.Client, job core.BackupJ
 	if err != nil {
 		return err
 	}
+
+	if job.Action == core.BackupCreate && !ui.ForPrograms(c) {
+		stored, _ := api.BackupRepository(c.Context) // without the right to read it, the result still has the warning
+		if _, mayBeDamaged := stored.Failing[core.BackupCheck]; mayBeDamaged {
+			u.Say("%s %s\n", u.Style.Warn("!"), table.Clean(job.Result))
+			return nil
+		}
+	}
 	return u.Done(c, job, "%s", table.Clean(job.Result))
 }
 

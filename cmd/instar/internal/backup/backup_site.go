@@ -17,6 +17,7 @@ import (
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/platform/backupindex"
 	"github.com/instarhq/instar/core/platform/restic"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // site restores a lost cluster on one empty node. Each step skips what is done, so the command can be repeated.
@@ -32,6 +33,7 @@ type site struct {
 	backup  core.Backup
 	indexes map[string]*core.Backup // that were read, by name
 	report  *follow.DataReport
+	leftOut []string // the volumes whose data the command does not restore
 }
 
 func (u commands) restoreSite(c *cli.Context, api *client.Client) error {
@@ -52,9 +54,16 @@ func (u commands) restoreSite(c *cli.Context, api *client.Client) error {
 		}
 	}
 	return u.Show(c, s.backup, func() error {
-		u.SayDone("cluster %s is restored as of %s\n", s.backup.Cluster, follow.Moment(s.backup.Time))
+		result := "cluster " + s.backup.Cluster + " is restored as of " + follow.Moment(s.backup.Time)
+		if len(s.leftOut) > 0 {
+			s.report.Warn("%s, without the data of %s", result, english.Some(s.leftOut, 5))
+		} else {
+			u.SayDone("%s\n", result)
+		}
+
 		u.Say("  if disks of its former machines are left, they have newer data\n")
 		u.Say("  backups and Git sources are paused. Unless this is a trial: instar backup resume\n")
+		u.Say("    and for each Git source: instar source resume NAME\n")
 		u.Say("  tokens that were revoked after the backup are valid again: instar token list\n")
 		return nil
 	})

@@ -69,7 +69,9 @@ func (s *site) findVolumes(ctx context.Context) (map[string]wantedVolumes, error
 		switch {
 		case slices.ContainsFunc(s.backup.Omitted, func(g core.BackupGap) bool { return g.What == what }):
 			s.report.Warn("%s was excluded; `instar status` says how to start without it", what)
+			s.leftOut = append(s.leftOut, what)
 		case v.Source != "":
+			s.leftOut = append(s.leftOut, what)
 		case view.Declared || len(view.Instances)+len(view.SharedWith) > 0:
 			of.inUse = append(of.inUse, what)
 		default:
@@ -96,6 +98,7 @@ func (s *site) restoreService(ctx context.Context, service string, wanted wanted
 			saved = append(saved, volume)
 		case b == nil:
 			s.report.Warn("%s, which is not in use, is not restored: %v", volume, cmp.Or(err, s.errNoBackup("it")))
+			s.leftOut = append(s.leftOut, volume)
 		default:
 			backups = append(backups, b)
 		}
