@@ -138,6 +138,7 @@ func Import(ctx context.Context, o Options) (*Result, error) {
 	c.noteNetworks()
 	c.noteBlankVariables()
 	c.noteCutValues()
+	c.noteOverlay()
 	c.writeFile(locals)
 	return &c.result, nil
 }

@@ -66,3 +66,12 @@ func (o *Options) FindIn(dir, main string) error {
 	}
 	return nil
 }
+
+// noteOverlay says that an import lacks the overlay, which can have the guards of routes and the copies of volumes.
+func (c *converter) noteOverlay() {
+	if file := filepath.Join(c.dir, OverlayFile); !c.IsSource && isFile(file) {
+		c.noteAt(entry{file: file, line: 1, key: key{"overlay"}}, Broken,
+			"its settings are MISSING, because an import does not read it. Add them to the declaration, or use "+
+				"instar apply compose.yaml")
+	}
+}
