@@ -83,8 +83,15 @@ func warnOfImage(sp *core.ServicePlan, s *core.Spec) (warnings []string) {
 		return warnings
 	}
 
+	canOverlap := s.Rollout.Strategy != core.StrategyRecreate && !s.EveryNode
+	if len(config.Publish) > 0 && canOverlap {
+		warnings = append(warnings, "a new instance cannot start on a node where another one has the ports of publish: "+
+			`set instances to "single" or "every_node"`)
+	}
+
 	if sp.Image.Unknown != "" {
-		return []string{"it is unknown whether the image has a VOLUME or ports that the service lacks: " + sp.Image.Unknown}
+		return append(warnings,
+			"it is unknown whether the image has a VOLUME or ports that the service lacks: "+sp.Image.Unknown)
 	}
 	var ports []string
 	for _, number := range sp.Image.TCPPorts {

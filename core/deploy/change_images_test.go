@@ -10,6 +10,8 @@ import (
 func TestPlanNamesWhatOnlyTheImageDeclares(t *testing.T) {
 	volume, port := core.Image{Volumes: []string{"/db/data"}}, core.Image{TCPPorts: []int{80}}
 	config := func(text string) core.Spec { return core.Spec{Compute: core.Compute{Config: []byte(text)}} }
+	single := config(`{"publish": ["8080:80"]}`)
+	single.Rollout.Strategy = core.StrategyRecreate
 	for name, test := range map[string]struct {
 		image core.Image
 		spec  core.Spec
@@ -21,7 +23,8 @@ func TestPlanNamesWhatOnlyTheImageDeclares(t *testing.T) {
 		"tmpfs":          {volume, config(`{"tmpfs": {"/db/data": ""}}`), ""},
 		"of the node":    {volume, config(`{"node_files": ["/srv:/db/data:ro"]}`), ""},
 		"another port":   {port, config(`{"publish": ["80:8080"]}`), "EXPOSE 80"},
-		"published":      {port, config(`{"publish": ["8080:80"]}`), ""},
+		"published":      {port, single, ""},
+		"overlapping":    {port, config(`{"publish": ["8080:80"]}`), `"single"`},
 		"a port":         {port, core.Spec{Ports: []core.Port{{Number: 80}}}, ""},
 		"unreadable":     {core.Image{Unknown: "no answer"}, core.Spec{}, "no answer"},
 	} {
