@@ -21,7 +21,7 @@ service "shop" {
 
   route "shop" {
     listen = var.listen
-    drain  = "5s"
+    drain  = "30s" # a WebSocket lasts 3s, and more on a busy machine
   }
 
   rollout {
