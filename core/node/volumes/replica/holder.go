@@ -23,7 +23,7 @@ const (
 	// fetchEvery is how often the holder looks whether it has the artifacts.
 	fetchEvery = 2 * time.Second
 	// roundsApart is the interval of costly rounds, in lengths of one.
-	roundsApart = 6
+	roundsApart = 10
 )
 
 // errFetching is the trouble of a copy until its node knows whether it has the artifacts.

@@ -13,7 +13,7 @@ func TestIntervalGrowsWithTheCostOfRounds(t *testing.T) {
 		isDeclared bool
 		took, want int // seconds
 	}{
-		{false, 1, 8}, {false, 3, 18}, {false, 15, 30}, {false, 50, 8}, {true, 5, 8},
+		{false, 0, 8}, {false, 3, 30}, {false, 15, 30}, {false, 50, 8}, {true, 5, 8},
 	} {
 		g := state.Replicated{Replication: new(core.VolumeSpec).Replication(), HasCopyEvery: c.isDeclared}
 		got := interval(g, time.Duration(c.took)*time.Second)
