@@ -99,8 +99,14 @@ func (c *LibvirtCluster) Settle(revision int) (domain string) {
 	if r := c.Rollout(); r.Phase != core.RolloutSucceeded || c.Service().Service.Active != revision {
 		c.Fatalf("rollout %s is %s, want revision %d active: %+v", r.ID(), r.Phase, revision, r.Failure)
 	}
-	out, err := c.Hypervisor.Virsh(c.Context(), "list --all --name")
-	FailOn(c.T, err)
+
+	var out string
+	c.Await("a driver that has just started to end its test of KVM", func() bool {
+		var err error
+		out, err = c.Hypervisor.Virsh(c.Context(), "list --all --name")
+		FailOn(c.T, err)
+		return !strings.Contains(out, "probe-instar-")
+	})
 	for id := range c.Serving() {
 		if len(strings.Fields(out)) != 1 || !strings.Contains(out, id) {
 			c.Fatalf("libvirt has the domains %q, want only that of %s", out, id)

@@ -27,34 +27,34 @@ const (
 // office has the number of instances of each service in testdata/office.hcl.
 var office = map[string]int{"db": 1, "web": 2, "front": 1, "stubborn": 1}
 
-// TestLifeOfAHost takes a machine with PostgreSQL, a web service and a container from an earlier release to the purge.
+// The other systems have their own files, so that each is a part of the soak.
 func TestLifeOfAHost(t *testing.T) {
 	soak.Only(t, soak.Host)
 	t.Parallel()
-	for _, suite := range []string{host.Newest, host.Debian12, host.Debian13} {
-		t.Run(suite, func(t *testing.T) {
-			t.Parallel()
-			s := newServers(t, suite, 1)[0]
-			for _, step := range []struct {
-				name string
-				run  func()
-			}{
-				{"an earlier release", s.startRelease},
-				{"upgrade and restart", s.upgrade},
-				{"rollout", s.rollOut},
-				{"administration", s.administer},
-				{"poweroff", s.reboot},
-				{"power cut", s.losePower},
-				{"late disk", s.bootWithoutDisk},
-				{"removal", s.remove},
-				{"purge", s.purge},
-				{"new installation", s.installAgain},
-			} {
-				began := time.Now()
-				t.Logf("%s: begins at %s", step.name, began.Format(time.TimeOnly))
-				step.run()
-			}
-		})
+	runLife(t, host.Debian13)
+}
+
+// runLife takes a machine with PostgreSQL, a web service and a container from an earlier release to the purge.
+func runLife(t *testing.T, suite string) {
+	s := newServers(t, suite, 1)[0]
+	for _, step := range []struct {
+		name string
+		run  func()
+	}{
+		{"an earlier release", s.startRelease},
+		{"upgrade and restart", s.upgrade},
+		{"rollout", s.rollOut},
+		{"administration", s.administer},
+		{"poweroff", s.reboot},
+		{"power cut", s.losePower},
+		{"late disk", s.bootWithoutDisk},
+		{"removal", s.remove},
+		{"purge", s.purge},
+		{"new installation", s.installAgain},
+	} {
+		began := time.Now()
+		t.Logf("%s: begins at %s", step.name, began.Format(time.TimeOnly))
+		step.run()
 	}
 }
 
