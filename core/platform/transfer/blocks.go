@@ -45,16 +45,17 @@ type blockRequest struct {
 	WantsLayouts bool
 }
 
-// blockAnswer has about a window of blocks that differ, or ends a file.
+// blockAnswer names up to a window of blocks that differ, or ends a file. Their data follows it, because gob would
+// allocate and copy that twice.
 type blockAnswer struct {
 	Runs []blockRun
 	End  *fileEnd
 }
 
 type blockRun struct {
-	At   int64
-	Data []byte
-	Hole int64 // instead of Data: its length, of at most a block
+	At     int64
+	Length int
+	IsHole bool // so no data follows
 }
 
 type fileEnd struct {
@@ -113,7 +114,7 @@ func (p *puller) copyBlocks(ctx context.Context, files []string) (missed []strin
 	err = LimitSilence(context.WithoutCancel(ctx), conn, func(_ context.Context, conn net.Conn) error {
 		group.Go(func() error { return p.sendSums(conn, &asked) })
 		group.Go(func() (err error) {
-			missed, err = p.receiveFiles(gob.NewDecoder(conn), files)
+			missed, err = p.receiveFiles(bufio.NewReader(conn), files)
 			return err
 		})
 		return group.Wait()
@@ -183,7 +184,8 @@ func (p *puller) sendFileSums(out *gob.Encoder, s *summer, name string) error {
 
 var errMissed = errors.New("the source cannot open the file")
 
-func (p *puller) receiveFiles(in *gob.Decoder, files []string) (missed []string, err error) {
+func (p *puller) receiveFiles(conn *bufio.Reader, files []string) (missed []string, err error) {
+	in := &answerReader{Decoder: gob.NewDecoder(conn), data: conn}
 	room := p.roomForExtents()
 	for _, name := range files {
 		end, err := p.receiveBlocks(in, name)
@@ -200,7 +202,7 @@ func (p *puller) receiveFiles(in *gob.Decoder, files []string) (missed []string,
 	return missed, nil
 }
 
-func (p *puller) receiveBlocks(in *gob.Decoder, name string) (_ *fileEnd, err error) {
+func (p *puller) receiveBlocks(in *answerReader, name string) (_ *fileEnd, err error) {
 	f, err := p.openFile(name)
 	if err != nil {
 		return nil, err
@@ -213,7 +215,7 @@ func (p *puller) receiveBlocks(in *gob.Decoder, name string) (_ *fileEnd, err er
 			return nil, err
 		}
 		for _, run := range a.Runs {
-			if err := run.write(f); err != nil {
+			if err := in.copyRun(f, run); err != nil {
 				return nil, err
 			}
 		}
@@ -242,15 +244,29 @@ func (e *fileEnd) apply(f *os.File) error {
 	return os.Chtimes(f.Name(), time.Time{}, e.Modified)
 }
 
-var zeroBlock [blockSize]byte
+// answerReader reads the answers of a blockSender.
+type answerReader struct {
+	*gob.Decoder
+	data   *bufio.Reader // gob does not read ahead from it
+	window [windowSize]byte
+}
 
-func (r blockRun) write(f *os.File) error {
-	if r.Hole > 0 {
-		if unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, r.At, r.Hole) == nil {
+func (r *answerReader) copyRun(f *os.File, run blockRun) error {
+	if run.Length <= 0 || run.Length > windowSize {
+		return fmt.Errorf("the source announces %d bytes at once", run.Length)
+	}
+
+	data := r.window[:run.Length]
+	if run.IsHole {
+		const punch = unix.FALLOC_FL_PUNCH_HOLE | unix.FALLOC_FL_KEEP_SIZE
+		if unix.Fallocate(int(f.Fd()), punch, run.At, int64(run.Length)) == nil {
 			return nil
 		}
-		r.Data = zeroBlock[:min(r.Hole, blockSize)]
+		clear(data)
+	} else if _, err := io.ReadFull(r.data, data); err != nil {
+		return err
 	}
-	_, err := f.WriteAt(r.Data, r.At)
+
+	_, err := f.WriteAt(data, run.At)
 	return err
 }

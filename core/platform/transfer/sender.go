@@ -15,24 +15,28 @@ import (
 	"github.com/instarhq/instar/core/platform/btrfs"
 )
 
-// silentWindows is how many windows pass at most without an answer, so that a huge hole does not look like a hang.
-const silentWindows = 4096
+// answerEvery is how much is compared at most without an answer, so that a huge hole does not look like a hang.
+const answerEvery = 1024 * windowSize
 
 // blockSender is the source's side of copyBlocks.
 type blockSender struct {
 	*summer
 	asked blockRequest
 	root  *os.Root
+	conn  io.Writer
 	in    *gob.Decoder
 	out   *gob.Encoder
 
-	hasHoles bool       // the current file
-	runs     []blockRun // not sent yet; their data is in window
-	windows  int
+	hasHoles bool // the current file
+
+	// for the next answer:
+	runs   []blockRun
+	data   []byte
+	queued int // the length of the runs
 }
 
 func serveBlocks(conn net.Conn, dir string) (err error) {
-	s := blockSender{in: gob.NewDecoder(conn), out: gob.NewEncoder(conn)}
+	s := blockSender{conn: conn, in: gob.NewDecoder(conn), out: gob.NewEncoder(conn)}
 	if err := s.in.Decode(&s.asked); err != nil {
 		return err
 	}
@@ -124,15 +128,28 @@ func (s *blockSender) sendDifferent(f *os.File, size int64) error {
 		if err != nil {
 			return err
 		}
-		for begin := 0; begin < len(data); begin += blockSize {
-			sum := begin / blockSize * sumSize
-			if isNew := sum >= len(theirs); isNew || !bytes.HasPrefix(theirs[sum:], ours[sum:sum+sumSize]) {
-				s.add(at+int64(begin), data[begin:min(begin+blockSize, len(data))], isNew)
-			}
-		}
-		if err := s.flush(); err != nil {
+		if err := s.addDifferent(at, data, ours, theirs); err != nil {
 			return err
 		}
+	}
+	return s.flush()
+}
+
+// addDifferent queues the blocks of the window at an offset whose sums differ.
+func (s *blockSender) addDifferent(at int64, data, ours, theirs []byte) error {
+	for begin := 0; begin < len(data); begin += blockSize {
+		sum := begin / blockSize * sumSize
+		isNew := sum >= len(theirs)
+		if !isNew && bytes.HasPrefix(theirs[sum:], ours[sum:sum+sumSize]) {
+			continue
+		}
+		if err := s.add(at+int64(begin), data[begin:min(begin+blockSize, len(data))], isNew); err != nil {
+			return err
+		}
+	}
+
+	if (at+windowSize)%answerEvery == 0 {
+		return s.flush()
 	}
 	return nil
 }
@@ -148,53 +165,58 @@ func (s *blockSender) sendChanged(f *os.File, end *fileEnd, earlier *btrfs.Layou
 		layout = &btrfs.Layout{Size: end.Size}
 	}
 
-	free := s.window[:]
 	for begin, limit := range layout.Changes(earlier) {
 		for at := begin; at < limit; at += blockSize {
-			n, err := f.ReadAt(free[:min(blockSize, limit-at)], at)
+			n, err := f.ReadAt(s.window[:min(blockSize, limit-at)], at)
 			if errors.Is(err, io.EOF) { // a program has truncated it
 				return s.flush()
 			}
 			if err != nil {
 				return err
 			}
-			s.add(at, free[:n], at >= earlier.Size)
-
-			if free = free[n:]; len(free) < blockSize {
-				if err := s.flush(); err != nil {
-					return err
-				}
-				free = s.window[:]
+			if err := s.add(at, s.window[:n], at >= earlier.Size); err != nil {
+				return err
 			}
 		}
 	}
 	return s.flush()
 }
 
-// add queues a block. Neighbours in the file must be neighbours in the window. isNew: it is after the target's end.
-func (s *blockSender) add(at int64, block []byte, isNew bool) {
-	if s.hasHoles && bytes.HasPrefix(zeroBlock[:], block) {
-		if !isNew { // else the target gets a hole by itself
-			s.runs = append(s.runs, blockRun{At: at, Hole: int64(len(block))})
-		}
-		return
-	}
+var zeroBlock [blockSize]byte
 
-	if len(s.runs) > 0 {
-		if last := &s.runs[len(s.runs)-1]; last.At+int64(len(last.Data)) == at {
-			last.Data = last.Data[:len(last.Data)+len(block)]
-			return
-		}
-	}
-	s.runs = append(s.runs, blockRun{At: at, Data: block})
-}
-
-func (s *blockSender) flush() error {
-	if s.windows++; len(s.runs) == 0 && s.windows%silentWindows != 0 {
+// add queues a block. isNew: it is after the end of the target's file.
+func (s *blockSender) add(at int64, block []byte, isNew bool) error {
+	isHole := s.hasHoles && bytes.HasPrefix(zeroBlock[:], block)
+	if isHole && isNew { // the target gets a hole by itself
 		return nil
 	}
+	if s.queued+len(block) > windowSize {
+		if err := s.flush(); err != nil {
+			return err
+		}
+	}
 
-	runs := s.runs
-	s.runs = runs[:0]
-	return s.out.Encode(blockAnswer{Runs: runs})
+	s.queued += len(block)
+	if !isHole {
+		s.data = append(s.data, block...)
+	}
+	if len(s.runs) > 0 {
+		if last := &s.runs[len(s.runs)-1]; last.At+int64(last.Length) == at && last.IsHole == isHole {
+			last.Length += len(block)
+			return nil
+		}
+	}
+	s.runs = append(s.runs, blockRun{At: at, Length: len(block), IsHole: isHole})
+	return nil
+}
+
+// flush sends the queued blocks.
+func (s *blockSender) flush() error {
+	runs, data := s.runs, s.data
+	s.runs, s.data, s.queued = runs[:0], data[:0], 0
+	if err := s.out.Encode(blockAnswer{Runs: runs}); err != nil || len(data) == 0 {
+		return err
+	}
+	_, err := s.conn.Write(data)
+	return err
 }
