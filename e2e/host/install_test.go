@@ -17,7 +17,8 @@ func TestInstallFromTheREADME(t *testing.T) {
 	s := newServers(t, host.Debian13, 1)[0]
 	readme, err := os.ReadFile(filepath.Join(s.repository, "README.md"))
 	failOn(t, err)
-	steps := regexp.MustCompile("## Install\n\n```\n(git clone (\\S+).*\n.*)\n(.*)\n```").FindStringSubmatch(string(readme))
+	block := regexp.MustCompile("## Install\n\n```\n(git clone (\\S+).*\n.*)\n(.*)\n```")
+	steps := block.FindStringSubmatch(string(readme))
 	if steps == nil {
 		t.Fatal("the README does not clone, build and install in three lines")
 	}

@@ -66,7 +66,7 @@ type search struct {
 	buffer               [64 << 10]byte
 }
 
-// ReadLayout returns the layout of a file, which needs root. It lacks the writes since the last sync of the file system.
+// ReadLayout returns the layout of a file. It needs root, and can miss writes since the last sync of the file system.
 func ReadLayout(f *os.File) (*Layout, error) {
 	var stat unix.Stat_t
 	var system unix.Statfs_t

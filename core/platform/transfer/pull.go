@@ -49,7 +49,8 @@ func PullBlocks(ctx context.Context, dial func(context.Context) (net.Conn, error
 }
 
 func (p *puller) run(ctx context.Context, to string, since volumedir.Mark) (volumedir.Mark, error) {
-	if p.layouts = since.Received; p.layouts == nil {
+	p.layouts = since.Received
+	if p.layouts == nil {
 		p.layouts = map[string]volumedir.Received{}
 	}
 

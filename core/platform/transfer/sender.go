@@ -98,7 +98,7 @@ func (s *blockSender) sendFile(name string) (fileEnd, error) {
 	}
 
 	if earlier := s.asked.Layouts[name]; earlier != nil {
-		return end, s.sendChanged(content, &end, earlier)
+		return end, s.sendChanged(content, end, earlier)
 	}
 	return end, s.sendDifferent(content, end.Size)
 }
@@ -156,7 +156,7 @@ func (s *blockSender) addDifferent(at int64, data, ours, theirs []byte) error {
 
 // sendChanged sends the ranges that were written since an earlier layout. The list of changed files has synced the file
 // system, and a later write puts the file into the next list.
-func (s *blockSender) sendChanged(f *os.File, end *fileEnd, earlier *btrfs.Layout) error {
+func (s *blockSender) sendChanged(f *os.File, end fileEnd, earlier *btrfs.Layout) error {
 	layout := end.Layout
 	if layout == nil && !end.IsMissed {
 		layout, _ = btrfs.ReadLayout(f)

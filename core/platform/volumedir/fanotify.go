@@ -102,7 +102,10 @@ func (w *watcher) watch(dir *os.File, path string) (int, error) {
 	defer w.mu.Unlock()
 	w.paths[h] = path
 	if path == "." && w.root != h {
-		w.root, w.found = h, suspects{}
+		if w.root != (handle{}) { // else take has reported it
+			w.found = suspects{}
+		}
+		w.root = h
 	}
 	return len(w.paths), unix.FanotifyMark(w.fd, unix.FAN_MARK_ADD, watchedEvents, int(dir.Fd()), ".")
 }
@@ -116,7 +119,7 @@ func (w *watcher) take(root string) suspects {
 
 	h, _, err := unix.NameToHandleAt(unix.AT_FDCWD, root, 0)
 	if err != nil || w.root != (handle{h.Type(), string(h.Bytes())}) || !w.isWatched(root) {
-		w.found = suspects{}
+		w.root, w.found = handle{}, suspects{}
 	}
 
 	found := w.found

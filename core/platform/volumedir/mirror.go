@@ -43,6 +43,35 @@ func (m *Mirror) Close() {
 
 // CopyAhead is a pass during which programs may write. It refuses to fill the disk.
 func (m *Mirror) CopyAhead(ctx context.Context) error {
+	wasLarge := m.isLarge()
+	if err := m.passAhead(ctx); err != nil {
+		return err
+	}
+	if !wasLarge && m.isLarge() { // the next walk begins to watch
+		if err := m.passAhead(ctx); err != nil {
+			return err
+		}
+	}
+
+	if m.watcher != nil && m.suspects.names == nil {
+		return m.narrowSuspects(ctx)
+	}
+	return nil
+}
+
+// narrowSuspects follows a walk that has watched each directory. It spares CopyRest a walk, for which programs would be
+// frozen. A file that has no writer now cannot change without an event.
+func (m *Mirror) narrowSuspects(ctx context.Context) error {
+	open, _, err := findWriters(ctx, m.From, suspects{})
+	if err != nil {
+		return context.Cause(ctx) // CopyRest searches again
+	}
+
+	m.suspects = open
+	return m.refresh(ctx, nil) // for the writers that have left before the search
+}
+
+func (m *Mirror) passAhead(ctx context.Context) error {
 	next, err := NewMark(m.From)
 	if err != nil {
 		return err
@@ -94,9 +123,10 @@ func (m *Mirror) CopyRest(ctx context.Context) error {
 	return nil
 }
 
+func (m *Mirror) isLarge() bool { return m.WatchFrom > 0 && m.entries >= m.WatchFrom }
+
 func (m *Mirror) startWatching() {
-	isWanted := m.WatchFrom > 0 && m.entries >= m.WatchFrom
-	if !isWanted {
+	if !m.isLarge() {
 		m.Close()
 	} else if m.watcher == nil {
 		m.watcher, _ = newWatcher() // without one, passes walk

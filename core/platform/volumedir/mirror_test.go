@@ -171,6 +171,26 @@ func TestWatchedMirrorWalksOnlyAfterLostEvents(t *testing.T) {
 	w.round(w.LoseEvents)
 }
 
+func TestWatchedMirrorDoesNotWalkAtRest(t *testing.T) {
+	w := newWatched(t, mountNew(t, "ext4"))
+	tree := volumedirtest.Tree{T: t, Dir: w.From}
+	for i, forget := range []func(){nothing, w.LoseEvents, w.Close} {
+		name := fmt.Sprint("dir", i, "/mapped")
+		tree.Write("old", "1")
+		tree.Write(name, "1")
+		page := mapFile(t, tree.Path(name))
+		forget()
+
+		w.capture(func() { must(t, os.Remove(w.To+"/old")); page[0]++ })
+		if _, err := os.Stat(w.To + "/old"); err == nil {
+			t.Errorf("case %d: the last pass has visited a file that nothing has touched", i)
+		}
+		if got, err := os.ReadFile(filepath.Join(w.To, name)); string(got) != "2" {
+			t.Errorf("case %d: the mapped file has %q, %v", i, got, err)
+		}
+	}
+}
+
 // changeFile tries to change one of a few files in two directories, and returns a new mapping if it has made one.
 func (w *watched) changeFile(random *rand.Rand) [][]byte {
 	pick := func() string { return fmt.Sprintf("%s/%d/%d", w.From, random.IntN(2), random.IntN(2)) }
@@ -223,7 +243,10 @@ func TestWatchedMirrorAfterRandomChanges(t *testing.T) {
 			}
 
 			for round := range soak.Few(make([]int, 60), 10) {
-				if round%10 == 9 {
+				if round%10 == 4 {
+					w.Close()
+				}
+				if round%5 == 4 {
 					stop := volumedirtest.KeepChanging(w.From, random.Uint64())
 					err := w.CopyAhead(t.Context())
 					stop()

@@ -134,7 +134,8 @@ func sharesBlocks(fromDir, toDir string) bool {
 // diskUsage returns the disk space that a directory uses. It may be a link to another disk.
 func diskUsage(dir string) (bytes int64, err error) {
 	err = filepath.WalkDir(dir+"/", func(_ string, entry fs.DirEntry, err error) error {
-		if errors.Is(err, fs.ErrNotExist) { // deleted at the same time
+		isReplaced := entry != nil && (errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP))
+		if isReplaced || errors.Is(err, fs.ErrNotExist) { // by a program, at the same time
 			return nil
 		}
 		if err != nil {

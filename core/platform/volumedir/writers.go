@@ -16,7 +16,8 @@ type writerSearch struct {
 }
 
 // findWriters returns the files that stay suspects. isNamed is false if a suspect has only names that no event has
-// told. The programs must be frozen, because a lease could make one of their opens fail.
+// told. Each file has a lease for a moment, in which an open for writing waits, or fails if it has O_NONBLOCK. So the
+// programs are frozen, except for the rare search of all files, which would stop them for up to minutes.
 func findWriters(ctx context.Context, dir string, among suspects) (open suspects, isNamed bool, err error) {
 	root, err := openTree(dir)
 	if err != nil {
