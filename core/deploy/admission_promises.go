@@ -27,6 +27,7 @@ func warnOfPromises(r state.Reader, p *proposal) error {
 		}
 		if isReplacing(*s) {
 			c := promises{shared, s}
+			c.warnOfSilentTargets()
 			c.warnOfFreeze()
 			c.warnOfLocks()
 			c.warnOfPatching()
@@ -44,19 +45,44 @@ func (c promises) driverLacks(capabilities ...sdk.Capability) string {
 	return fmt.Sprintf("the driver %s lacks the capability %q", driver, capabilities[0])
 }
 
-// targetLacks returns the reason of the first target that could run the service, and lacks a feature.
-func (c promises) targetLacks(feature func(core.Unsupported) string) string {
+// targets yields the targets that could run the service, with the names of their nodes.
+func (c promises) targets(yield func(string, core.Target) bool) {
 	compute := c.service.spec.Compute
 	for _, name := range sortedSet(c.nodesFor(c.service.spec)) {
 		node, _ := state.Nodes.Get(c.r, name)
 		for _, t := range node.Targets {
 			isUsed := t.Driver == compute.Driver && t.Name == cmp.Or(compute.Target, t.Name)
-			if why := feature(t.Unsupported); isUsed && why != "" {
-				return "on node " + name + ", " + why
+			if isUsed && !yield(name, t) {
+				return
 			}
 		}
 	}
+}
+
+// targetLacks returns the reason of the first target that could run the service, and lacks a feature.
+func (c promises) targetLacks(feature func(core.Unsupported) string) string {
+	for node, t := range c.targets {
+		if why := feature(t.Unsupported); why != "" {
+			return "on node " + node + ", " + why
+		}
+	}
 	return ""
+}
+
+// warnOfSilentTargets says that the other warnings about data may be missing: only a healthy target tells its limits.
+func (c promises) warnOfSilentTargets() {
+	var why string
+	for node, t := range c.targets {
+		if t.Healthy {
+			return
+		}
+		why = "on node " + node + ": " + t.Reason
+	}
+
+	if why != "" && len(c.service.spec.Volumes) > 0 {
+		c.p.warn(c.service.name, "no target is healthy, so it is unknown whether file locks and freezes work for its "+
+			"volumes (%s)", why)
+	}
 }
 
 func (c promises) warnOfFreeze() {

@@ -29,6 +29,7 @@ func TestPlanNamesWhatADriverCannotKeep(t *testing.T) {
 		"versions":            {want: "finds no newer versions"},
 		"node cannot freeze":  {all, core.Unsupported{Freeze: "why"}, core.VolumeSpec{}, "them: on node n1, why"},
 		"node cannot scan":    {all, core.Unsupported{Scan: "why"}, core.VolumeSpec{}, "cannot be scanned"},
+		"unhealthy":           {capabilities: all, want: "unknown whether file locks"},
 		"locks":               {all, core.Unsupported{Locks: "why"}, core.VolumeSpec{Shared: true}, "locks do not work"},
 	} {
 		tc.volume.Name = "data"
@@ -41,7 +42,7 @@ func TestPlanNamesWhatADriverCannotKeep(t *testing.T) {
 				Format: 1, Node: "n1", Kind: core.DriverCompute, Name: "vm", Capabilities: strings.Fields(tc.capabilities),
 			})
 			state.Nodes.Put(tx, "n1", core.Node{Format: 1, Name: "n1", Targets: []core.Target{
-				{Kind: core.DriverCompute, Driver: "vm", Name: "local", Healthy: true, Unsupported: tc.lacks},
+				{Kind: core.DriverCompute, Driver: "vm", Name: "local", Healthy: name != "unhealthy", Unsupported: tc.lacks},
 			}})
 
 			err := warnOfPromises(tx, &p)

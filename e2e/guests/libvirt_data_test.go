@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/e2e/harness"
 	"github.com/instarhq/instar/e2e/hypervisor"
 	"github.com/instarhq/instar/e2e/lab"
@@ -70,6 +72,14 @@ func newGuests(t *testing.T, voters, workers int) *guests {
 	// A patch reads signatures only where every user may read.
 	if err := os.Chmod(filepath.Dir(t.TempDir()), 0o755); err != nil {
 		t.Fatal(err)
+	}
+
+	for i := range g.hypervisors { // each first tests KVM, which is slow on a busy machine
+		waittest.Until(t, "libvirt is healthy", func() bool {
+			view, err := g.Nodes[g.At].API.NodeView(g.Ctx, g.Names[i])
+			isReady := func(t core.Target) bool { return t.Driver == "libvirt" && t.Healthy }
+			return err == nil && view.Node != nil && slices.ContainsFunc(view.Node.Targets, isReady)
+		})
 	}
 	return g
 }

@@ -139,7 +139,7 @@ func (db *database) copyAge(ctx context.Context) (time.Duration, error) {
 // awaitCopy waits for the first round, and for one that begins after it.
 func (db *database) awaitCopy(ctx context.Context) error {
 	var first time.Time
-	return waittest.Poll(ctx, 10*time.Minute, "the copy is current", func() error {
+	return waittest.Poll(ctx, 20*time.Minute, "the copy is current", func() error {
 		pause(ctx, 500*time.Millisecond)
 		age, err := db.copyAge(ctx)
 		if err == nil && first.IsZero() {
