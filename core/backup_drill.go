@@ -104,3 +104,11 @@ type LastDrill struct {
 	Good         time.Time `json:"good,omitzero"`         // when it last had a good outcome
 	GoodBackup   string    `json:"good_backup,omitempty"` // the backup of that outcome
 }
+
+// Fallback names the backup to restore instead of the one whose drill has failed. It is empty if there is none.
+func (d *LastDrill) Fallback() string {
+	if d.Outcome != DrillFailed || d.GoodBackup == d.Backup {
+		return ""
+	}
+	return d.GoodBackup
+}

@@ -3,6 +3,7 @@ package backups
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -65,6 +66,19 @@ func TestRestoresEndWithTheTruth(t *testing.T) {
 	file := filepath.Join(b.Dir, "state")
 	b.Must("snapshot", "save", file)
 	says("snapshot restore -yes "+file, "the last restored change is of", "volume db/data is not restored")
+}
+
+func TestSiteWithoutAVolumeIsNotGreen(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	b := newBackedUp(t, os.Getenv("PATH"))
+	initBackups(b, "-exclude", "db/*")
+	b.Must("backup", "create")
+
+	out := b.Must(loseSite(b)...)
+	if !regexp.MustCompile(`(?m)^! .*without the data of volume db/data$`).MatchString(out) {
+		t.Error(out)
+	}
 }
 
 func TestRestoresFindTheNewestData(t *testing.T) {

@@ -132,8 +132,19 @@ func TestLastGoodBackupDoesNotExpire(t *testing.T) {
 	s.Must("backup", "schedule", "often", "-at", "@yearly")
 	_, status := s.Instar("status")
 	s.MustContain(status, good)
+	s.expect(1, "backup remove -yes "+good, "the last backup with a good drill of db")
 	s.Must("backup", "restore", "db", "-from", good, "-yes")
 	harness.ScriptIn(t, s.Node.DataDir(), "test -f volumes/db/data/1/log")
+
+	s.Must("backup", "create")
+	s.Must("backup", "drill", "db")
+	s.Must("backup", "remove", "-yes", good)
+
+	s.Must("backup", "create")
+	s.Must("backup", "remove", "-yes", awaitDrill(core.DrillStarted).GoodBackup)
+	if deleted := awaitDrill(core.DrillStarted).GoodBackup; deleted != "" {
+		t.Errorf("a failed drill would recommend the deleted backup %s", deleted)
+	}
 }
 
 func TestSecondSite(t *testing.T) {

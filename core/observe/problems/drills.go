@@ -23,8 +23,8 @@ func OfDrills(r state.Reader, now time.Time) (out []core.Risk) {
 	for _, name := range slices.Sorted(maps.Keys(repository.Drills)) {
 		if last, _ := state.LastDrill(r, name); last.Outcome == core.DrillFailed {
 			result := last.Text()
-			if last.GoodBackup != "" && last.GoodBackup != last.Backup {
-				result += "; its last good drill was of backup " + last.GoodBackup
+			if last.Fallback() != "" {
+				result += "; its last good drill was of backup " + last.Fallback()
 			}
 			out = append(out, serviceRisk(name, core.ProblemDrillFailed, core.SeverityCritical,
 				"remove the cause, then: instar backup create; instar backup drill "+name,

@@ -3,6 +3,7 @@ package repository
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/instarhq/instar/core"
@@ -57,6 +58,14 @@ func (s *Service) checkRemovable(catalog backupindex.Catalog, name string) error
 		return core.Errorf(core.CodeConflict, "%s is %s", name, what).
 			WithHint("make another one first: instar backup create")
 	}
+
+	view := s.State.View()
+	for service := range state.Services.All(view) {
+		if last, _ := state.LastDrill(view, service); last.Fallback() == name {
+			return core.Errorf(core.CodeConflict, "%s is the last backup with a good drill of %s", name, service).
+				WithHint("it can go when a newer one passes: `instar backup create`, then `instar backup drill %s`", service)
+		}
+	}
 	return nil
 }
 
@@ -96,6 +105,10 @@ func (r *runner) prune(ctx context.Context, job *core.BackupJob) error {
 			return err
 		}
 	}
+	if err := r.forgetGoodDrills(ctx, names); err != nil {
+		return err
+	}
+
 	job.Result = "deleted " + english.Count(len(names), "backup") + spared
 	return repository.Prune(ctx)
 }
@@ -142,6 +155,22 @@ func (r *runner) spareLastGood(catalog backupindex.Catalog, expired []string) (n
 		spared += "; " + note
 	}
 	return names, spared
+}
+
+// forgetGoodDrills keeps the status from recommending backups that are deleted.
+func (r *runner) forgetGoodDrills(ctx context.Context, deleted []string) error {
+	return r.write(ctx, func(tx *state.Tx) error {
+		stored, err := state.BackupRepository(tx)
+		stored.Drills = maps.Clone(stored.Drills)
+		for service, last := range stored.Drills {
+			if slices.Contains(deleted, last.GoodBackup) {
+				last.GoodBackup = ""
+				stored.Drills[service] = last
+				state.BackupRepositories.Put(tx, core.BackupRepositoryObject, stored)
+			}
+		}
+		return err
+	})
 }
 
 // forget removes snapshots, and checks that they are gone: restic 0.14 exits with 0 if the store refuses to delete.
