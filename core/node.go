@@ -56,6 +56,9 @@ type Shutdown struct {
 	Ended time.Time `json:"ended,omitzero"` // when the last instance had stopped; zero: not yet
 }
 
+// TargetStarting is the Reason of a Target whose driver has not answered yet.
+const TargetStarting = "starting"
+
 // Target is one configured driver on a node.
 type Target struct {
 	Kind    DriverKind `json:"kind"`

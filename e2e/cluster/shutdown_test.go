@@ -109,9 +109,6 @@ func wantNoFailure(t *testing.T, n *node.Node) {
 		out = later
 	}
 	for line := range strings.Lines(out) {
-		if strings.Contains(line, "not healthy: starting") { // libvirt can take longer than instard waits for a driver
-			continue
-		}
 		for _, bad := range []string{
 			"has failed", "is lost", "no room", "is down", "is unreachable", "rolled back", "was killed",
 		} {

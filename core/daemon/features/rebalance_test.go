@@ -135,3 +135,34 @@ func TestNoRoomIsOnRecord(t *testing.T) {
 		}
 	})
 }
+
+func TestStartingDriverIsNoLackOfRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := crowded(t, 0)
+		unplacedWith := func(reason string) *core.Unplaced {
+			c.write(func(tx *state.Tx) {
+				for _, name := range []string{"n1", "n2", "n3"} {
+					node, _ := state.Nodes.Get(tx, name)
+					node.Targets[0].Healthy, node.Targets[0].Reason = false, reason
+					state.Nodes.Put(tx, name, node)
+				}
+				svc, _ := state.Services.Get(tx, "web")
+				if svc.Count != 2 {
+					svc.Count = 2
+					state.Services.Put(tx, "web", svc)
+				}
+			})
+			c.after(time.Minute)
+			svc, _ := state.Services.Get(c.state.View(), "web")
+			return svc.Unplaced
+		}
+		c.lead()
+
+		if unplacedWith(core.TargetStarting) != nil {
+			t.Error("there is no room while the driver starts")
+		}
+		if unplacedWith("it has crashed") == nil {
+			t.Error("nothing says that the instances have no place")
+		}
+	})
+}

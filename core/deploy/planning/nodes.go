@@ -131,6 +131,18 @@ func readComputeTargets(r state.Reader) []place.Target {
 	return out
 }
 
+// AwaitsDriver reports whether a target that could run instances of a spec is still starting.
+func AwaitsDriver(r state.Reader, service string, spec *core.Spec) bool {
+	var starting []place.Target
+	for _, target := range ComputeTargets(r) {
+		if target.Reason == core.TargetStarting {
+			target.Healthy = true
+			starting = append(starting, target)
+		}
+	}
+	return len(starting) > 0 && fits(r, service, spec, starting)
+}
+
 // holds reports whether a node has the lease of a target of cluster scope.
 func holds(r state.Reader, node string, t *core.Target) bool {
 	lease, ok := state.Leases.Get(r, core.LeaseID(t.Kind, t.Driver, t.Name))

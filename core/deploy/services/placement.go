@@ -49,7 +49,7 @@ func (p *placement) create(tx *state.Tx, view *rollout.View, want rollout.Create
 	ids, keys, why := p.places.take(planning.RequestFor(tx, service, want, spec), planning.ComputeTargets(tx),
 		func() string { return randomID(service) })
 	p.created = append(p.created, ids...)
-	if why != "" && planning.AwaitsShutdown(tx, service, spec) {
+	if why != "" && (planning.AwaitsShutdown(tx, service, spec) || planning.AwaitsDriver(tx, service, spec)) {
 		p.writer.More = false // it waits for a node, not for room; each change of a node plans it again
 	} else if why != "" {
 		p.noRoom, p.lacks, p.writer.More = why, want.Revision, false

@@ -61,7 +61,7 @@ func newTarget(h *Host, key targetKey) (*target, error) {
 	t := &target{
 		host: h, key: key, dir: filepath.Join(h.cfg.StateDir, "targets", key.dir()),
 		log: h.log.With("kind", string(key.kind), "driver", key.driver, "target", key.name), wake: make(chan struct{}, 1),
-		status: core.Target{Kind: key.kind, Driver: key.driver, Name: key.name, Reason: "starting"},
+		status: core.Target{Kind: key.kind, Driver: key.driver, Name: key.name, Reason: core.TargetStarting},
 	}
 	if err := errors.Join(os.MkdirAll(t.stateDir(), 0o700), os.MkdirAll(t.launchRoot(), 0o700)); err != nil {
 		return nil, fmt.Errorf("%s: %w", key, err)

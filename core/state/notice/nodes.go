@@ -64,18 +64,15 @@ func (w *writer) describeNode() {
 	for _, t := range now.Targets {
 		was, known := targets[target(&t)]
 		switch {
-		case !known && t.Reason == starting: // like every new target
-		case now.Shutdown != nil, before != nil && before.Shutdown != nil && t.Reason == starting:
-		case !t.Healthy && (was.Healthy || !known || was.Reason == starting && t.Reason != starting):
+		case !known && t.Reason == core.TargetStarting: // like every new target
+		case now.Shutdown != nil, before != nil && before.Shutdown != nil && t.Reason == core.TargetStarting:
+		case !t.Healthy && (was.Healthy || !known || was.Reason == core.TargetStarting && t.Reason != core.TargetStarting):
 			w.add(core.TopicDriver, warning, about, "%s on %s is not healthy%s", target(&t), now.Name, withReason(t.Reason))
 		case t.Healthy && known && !was.Healthy:
 			w.add(core.TopicDriver, notable, about, "%s on %s is healthy", target(&t), now.Name)
 		}
 	}
 }
-
-// starting is the reason of a target whose driver has not answered yet.
-const starting = "starting"
 
 func target(t *core.Target) string {
 	return string(t.Kind) + " " + t.Driver + " " + strconv.Quote(t.Name)
