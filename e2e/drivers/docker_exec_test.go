@@ -51,6 +51,8 @@ func TestExecInServingContainer(t *testing.T) {
 		}
 	}
 	l.run(127, "exec job -- env no-such-program")
+	l.run(2, "exec job -- env PGPASSWORD=s3cret id", "seems to have a password")
+	l.run(0, "exec -public job -- env PGPASSWORD=s3cret id", "uid=")
 	l.run(0, "exec -user web job -- id", "uid=1000")
 	l.run(1, "exec -instance other-1 job -- id", "no running instance other-1")
 

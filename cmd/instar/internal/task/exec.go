@@ -14,6 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
+	"github.com/instarhq/instar/cmd/instar/internal/passwords"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
@@ -31,6 +32,7 @@ func (u commands) execCommand() *cli.Command {
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "instance", Usage: "run in this `INSTANCE` of the service"},
 			&cli.StringFlag{Name: "user", Usage: "run as this `USER` of the container"},
+			&cli.BoolFlag{Name: "public", Usage: "run a command that seems to have a password, although viewers can read it"},
 			ui.ReasonFlag(),
 		},
 		Action: connect.Action(u.exec),
@@ -41,6 +43,12 @@ func (u commands) exec(c *cli.Context, api *client.Client) error {
 	args, err := serviceAndCommand(c)
 	if err != nil {
 		return err
+	}
+
+	password := passwords.InCommand(args[1:])
+	if password != "" && !c.Bool("public") {
+		return ui.Usage(passwordWarning, password).
+			WithHint("pass it as input, or use a variable of the container: sh -c '… $NAME'. If it is none: -public")
 	}
 
 	last, err := u.connectExec(c, api, args[0], args[1:])

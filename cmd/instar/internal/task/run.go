@@ -13,11 +13,14 @@ import (
 	"golang.org/x/term"
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
+	"github.com/instarhq/instar/cmd/instar/internal/passwords"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 )
+
+const passwordWarning = "the command seems to have a password (%s); viewers can read it, and the audit log keeps it"
 
 func (u commands) runCommand() *cli.Command {
 	return &cli.Command{
@@ -63,6 +66,11 @@ func (u commands) session(c *cli.Context, api *client.Client) error {
 	run, err := open(c.Context, connect.Write(c), args[0], args[1:])
 	if err != nil {
 		return err
+	}
+
+	password := passwords.InCommand(args[1:])
+	if password != "" { // a refusal would break scripts
+		u.SayWarnings([]string{fmt.Sprintf(passwordWarning+". Change it, and pass the next one as input", password)})
 	}
 	if len(run.Warnings) > 0 {
 		u.SayWarnings(run.Warnings)

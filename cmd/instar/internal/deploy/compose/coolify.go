@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/instarhq/instar/cmd/instar/internal/passwords"
 	"github.com/instarhq/instar/core"
 )
 
@@ -40,7 +41,7 @@ func (c *converter) readCoolify() {
 			continue
 		case defaults[r.name] == "" && coolifyRE.MatchString(r.name):
 			r.presence = required
-		case defaults[r.name] != "" || isPasswordName(r.name):
+		case defaults[r.name] != "" || passwords.IsName(r.name):
 			r.presence, r.value = known, defaults[r.name]
 		}
 		delete(c.numbers, c.all[i])

@@ -9,6 +9,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/instarhq/instar/cmd/instar/internal/passwords"
 )
 
 // A marked text has markers where the declaration has a variable or a secret. A marker is the number of a reference
@@ -196,7 +198,7 @@ func (r *references) keepSplitting(command string) (_ string, inserted []string)
 	}
 	for _, ref := range r.split(command) {
 		if ref == nil || ref.presence == required ||
-			ref.presence == blank && (isPasswordName(ref.name) || coolifyRE.MatchString(ref.name)) {
+			ref.presence == blank && (passwords.IsName(ref.name) || coolifyRE.MatchString(ref.name)) {
 			continue
 		}
 		with := strings.ReplaceAll(command, r.marker(*ref), ref.value)

@@ -3,10 +3,11 @@ package compose
 import (
 	"cmp"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/instarhq/instar/cmd/instar/internal/passwords"
 )
 
 // Secret is a secret of the declaration.
@@ -57,42 +58,6 @@ func (c *converter) secretFor(s *service, ref reference) *Secret {
 	return c.addSecret(s, Secret{Origin: origin, Value: ref.value})
 }
 
-// passwordWords are the endings of names that announce a password inside of a text.
-const passwordWords = `password|passwd|passphrase|requirepass|masterauth|[_.-]pass|pwd|secret|token|` +
-	`(?:api|secret|master|access|auth|encryption)[_-]?key`
-
-var (
-	passwordNameRE = regexp.MustCompile(`(?i)password|passwd|passphrase|secret|^SERVICE_(REAL)?(BASE64|HEX)_|` +
-		`(pass|.pwd|_pw|token|keys?|salt|pepper|credentials?|_psk)([_.\d-]|$)|_auth$`)
-	// settingNameRE matches names that are about a password.
-	settingNameRE = regexp.MustCompile(`(?i)[_.-](file|path|dir|url|uri|endpoint|host|port|user|username|name|id|type|` +
-		`enabled?|length|size|ttl|timeout|expiry|expiration|lifetime|algorithm|method|header|prefix|policy|limit|realm)$|` +
-		`(file|host)name$|_expir|public_?key|bypass|proxy_pass|valkey_`)
-	switchRE = regexp.MustCompile(`(?i)^(true|false|yes|no|on|off|none|null|0|1|/run/secrets/.*)$`)
-	// placeREs find a password by its place in a text. The first group names it, and the second is its value.
-	placeREs = []*regexp.Regexp{
-		regexp.MustCompile(`(\w+)://[^\s:/@"']*:([^\s/"']+)@`),
-		regexp.MustCompile(`()[^\s:]+:([^\s"']+)@tcp\(`),
-		regexp.MustCompile(`(?i)([\w.-]*(?:` + passwordWords + `))["']?\]?[ \t]*[=:][ \t]*` + valuePattern),
-		regexp.MustCompile(`(?im)(?:^|[\s\x00])(--?[\w.-]*(?:` + passwordWords + `)|--pass|requirepass)[ \x00]+` +
-			valuePattern),
-		regexp.MustCompile(`(redis|valkey|keydb)-cli\b[^|;&\n]*?[ \x00]-a[ \x00]+` + valuePattern),
-		regexp.MustCompile(`(mysql|mariadb)[^|;&\n]*?[ \x00]-p` + valuePattern),
-		regexp.MustCompile(`(curl)\b[^|;&\n]*?[ \x00](?:-u|--user)[ \x00]+["']?\w+:` + valuePattern),
-		regexp.MustCompile(`(?i)(authorization): (?:bearer|basic) ` + valuePattern),
-		regexp.MustCompile(`(?i)(password|identified by) ('[^'\n]+')`),
-	}
-	// computedRE matches what a script or a template evaluates, a path, and the next option.
-	computedRE = regexp.MustCompile("^[-/=%]|^env:|^\\./|\\$[{(A-Za-z_]|[`(\\[{\\\\]")
-)
-
-const valuePattern = `("[^"\n\x00]+"|'[^'\n\x00]+'|[^\s\x00"';&|,<>)]+)`
-
-func isPasswordName(name string) bool {
-	isStrong := strings.HasPrefix(name, "SERVICE_PASSWORD") || strings.HasSuffix(strings.ToUpper(name), "PASSWORD")
-	return isStrong || passwordNameRE.MatchString(name) && !settingNameRE.MatchString(name)
-}
-
 // isDistinctive reports whether a password is unlikely to be a name of something else, as "postgres" is.
 func isDistinctive(value string) bool {
 	return len(value) >= 16 || len(value) >= 6 && strings.ContainsFunc(value, unicode.IsLetter) &&
@@ -105,7 +70,7 @@ func isSecret(ref reference) bool { return ref.isSecret }
 // other uses of those that the first one has learnt.
 func (c *converter) findPasswords() {
 	for name, value := range inOrder(c.env) { // they can be a part of other variables, or of a label
-		if isPasswordName(name) {
+		if passwords.IsName(name) {
 			c.password(name, value)
 		}
 	}
@@ -127,7 +92,7 @@ func (c *converter) findPasswords() {
 func (c *converter) concealEnv(s *service, name, value string) {
 	ref, isOnly := c.only(value)
 	switch {
-	case !isPasswordName(name):
+	case !passwords.IsName(name):
 		s.env[name] = c.conceal(value, false)
 	case isOnly && ref.value == "" && (ref.presence == known || ref.presence == omitted):
 		s.env[name] = ""
@@ -145,6 +110,7 @@ func (c *converter) concealEnv(s *service, name, value string) {
 
 // password returns the marked text for a value that is a password as a whole.
 func (c *converter) password(name, value string) string {
+	value = c.withoutAccidents(name, value)
 	ref, isOnly := c.only(value)
 	if !isOnly && c.contains(value, isUnset) {
 		return c.replace(value, func(ref reference) string { return c.password(name, c.marker(ref)) })
@@ -153,7 +119,7 @@ func (c *converter) password(name, value string) string {
 		ref = reference{name: name, value: c.plain(value)}
 	}
 	switch {
-	case ref.isSecret || switchRE.MatchString(ref.value):
+	case ref.isSecret || passwords.IsSwitch(ref.value):
 		return value
 	case ref.value == "" && ref.presence == known:
 		return ""
@@ -168,10 +134,29 @@ func (c *converter) password(name, value string) string {
 	return c.marker(ref)
 }
 
+// withoutAccidents drops the "variables" that are rather the end of a password with a $, as Compose does. Otherwise
+// the declaration would show the beginning of the password as text, and its end as the name of a secret.
+func (c *converter) withoutAccidents(name, value string) string {
+	if c.plain(value) == "" {
+		return value
+	}
+
+	return c.replace(value, func(ref reference) string {
+		isIntended := ref.name == strings.ToUpper(ref.name) || passwords.IsName(ref.name)
+		if ref.presence != blank || ref.isSecret || isIntended {
+			return c.marker(ref)
+		}
+
+		c.noteBroken(key{"services"}, "a part of %s is MISSING, because a $ begins a variable without a value. "+
+			"To keep the $, write $$", name)
+		return ""
+	})
+}
+
 // conceal replaces the passwords inside of a text. In code, such as a script, a value can be an expression.
 func (c *converter) conceal(text string, isCode bool) string {
 	text = c.replace(text, func(ref reference) string {
-		if ref.isSecret || c.passwords[ref.name] || isPasswordName(ref.name) {
+		if ref.isSecret || c.passwords[ref.name] || passwords.IsName(ref.name) {
 			return c.password(ref.name, c.marker(ref))
 		}
 		inner := c.concealLiterals(ref.value, isCode)
@@ -184,22 +169,8 @@ func (c *converter) conceal(text string, isCode bool) string {
 }
 
 func (c *converter) concealLiterals(text string, isCode bool) string {
-	for i, place := range placeREs {
-		for _, m := range slices.Backward(place.FindAllStringSubmatchIndex(text, -1)) {
-			name, from, to := strings.TrimLeft(text[m[2]:m[3]], "-"), m[4], m[5]
-			if text[from] == '"' || text[from] == '\'' {
-				from, to = from+1, to-1
-			}
-			value, isURL := text[from:to], i < 2
-			if (isCode || !isURL) && computedRE.MatchString(value) || strings.Contains(value, "\x00") {
-				continue
-			}
-			if !isPasswordName(name) {
-				name += " password"
-			}
-			text = text[:from] + c.password(name, value) + text[to:]
-		}
-	}
+	text = passwords.Replace(text, isCode, c.password)
+
 	values := slices.SortedFunc(maps.Keys(c.literals), func(a, b string) int {
 		return cmp.Or(len(b)-len(a), cmp.Compare(a, b)) // a password can contain a shorter one
 	})
@@ -220,7 +191,7 @@ func (c *converter) concealArguments(arguments []string) []string {
 	for i, argument := range arguments { // the whole value of an option, whatever characters it has
 		option, value, isJoined := strings.Cut(argument, "=")
 		switch {
-		case !optionRE.MatchString(option):
+		case !passwords.IsOption(option):
 		case isJoined:
 			arguments[i] = option + "=" + c.password(strings.TrimLeft(option, "-"), value)
 		case i+1 < len(arguments) && !strings.HasPrefix(arguments[i+1], "-"):
@@ -230,11 +201,9 @@ func (c *converter) concealArguments(arguments []string) []string {
 	return strings.Split(c.conceal(strings.Join(arguments, "\x00"), true), "\x00")
 }
 
-var optionRE = regexp.MustCompile(`(?i)^-[\w.-]*(` + passwordWords + `)$`)
-
 // hasPassword reports whether a setting that cannot have a secret has a password.
 func (c *converter) hasPassword(name, value string) bool {
-	return isPasswordName(name) && value != "" && !switchRE.MatchString(value) ||
+	return passwords.IsName(name) && value != "" && !passwords.IsSwitch(value) ||
 		c.contains(c.concealLiterals(value, true), isSecret) || strings.Contains(value, "$2a$")
 }
 
