@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime/pprof"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -254,4 +255,35 @@ func TestClusterRestore(t *testing.T) {
 			}
 		}
 	}
+}
+
+// It counts the goroutines of the process, so it runs alone.
+func TestHeartbeatsToADeadMemberEnd(t *testing.T) {
+	awaitGoroutines := func(function string, want int) {
+		t.Helper()
+		waittest.Until(t, fmt.Sprint(want, " goroutines run ", function), func() bool {
+			var stacks bytes.Buffer
+			err := pprof.Lookup("goroutine").WriteTo(&stacks, 2)
+			return err == nil && bytes.Count(stacks.Bytes(), []byte(function+"(")) == want
+		})
+	}
+	c := newCluster(t, nil)
+	c.write("first", -1)
+	dead := (c.leader(-1) + 1) % clusterSize
+	c.cut(dead)
+	awaitGoroutines("(*returns).await", 1)
+
+	c.write("second", dead) // now the dead member is behind, and is not chosen
+	former := c.leader(dead)
+	waittest.Until(t, "the third node leads", func() bool {
+		err := c.stores[former].raft.LeadershipTransfer().Error()
+		return err == nil || !c.stores[former].IsLeader()
+	})
+	c.write("third", dead)
+	awaitGoroutines("(*Raft).heartbeat", 2)
+
+	waittest.Until(t, "the dead member is removed", func() bool {
+		return c.stores[c.leader(dead)].Remove(t.Context(), name(dead)) == nil
+	})
+	awaitGoroutines("(*Raft).heartbeat", 1)
 }

@@ -153,7 +153,7 @@ func TestJoinWaits(t *testing.T) {
 // TestNoHeartbeatHandler checks the workaround for hashicorp/raft#695.
 func TestNoHeartbeatHandler(t *testing.T) {
 	_, transport := raft.NewInmemTransport("x")
-	wrapped := quiet(&handlerCounter{InmemTransport: transport}, nil)
+	wrapped := quiet(&handlerCounter{InmemTransport: transport}, nil, nil)
 	wrapped.SetHeartbeatHandler(func(raft.RPC) {})
 	if wrapped.(quietPreVoteTransport).Transport.(*handlerCounter).set {
 		t.Fatal("raft may handle heartbeats outside of its main loop")
@@ -161,7 +161,7 @@ func TestNoHeartbeatHandler(t *testing.T) {
 	if _, ok := wrapped.(raft.WithPreVote); !ok {
 		t.Fatal("the wrapped transport has lost pre-vote")
 	}
-	if _, ok := quiet(struct{ raft.Transport }{transport}, nil).(raft.WithPreVote); ok {
+	if _, ok := quiet(struct{ raft.Transport }{transport}, nil, nil).(raft.WithPreVote); ok {
 		t.Fatal("a transport without pre-vote seems to have it")
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -136,7 +137,7 @@ func (s *Store) bootstrap() (alone bool, err error) {
 	var members raft.Configuration
 	err = s.makeRaft(func() (err error) {
 		members, err = raft.GetConfiguration(config, s.adapter, s.log, s.log, s.adapter,
-			quiet(s.transport, s.stopping.Done()))
+			quiet(s.transport, s.stopping.Done(), nil)) // it sends nothing
 		return err
 	})
 	if err != nil {
@@ -187,8 +188,10 @@ func (s *Store) start() (err error) {
 		return err
 	}
 	err = s.makeRaft(func() (err error) {
+		var started atomic.Pointer[raft.Raft] // its goroutines begin before NewRaft returns
 		s.raft, err = raft.NewRaft(s.config.raft(notify), s.adapter, cached, s.log, s.adapter,
-			quiet(s.transport, s.stopping.Done()))
+			quiet(s.transport, s.stopping.Done(), func(f follower) bool { return leads(started.Load(), f) }))
+		started.Store(s.raft)
 		return err
 	})
 	if err != nil {

@@ -3,6 +3,7 @@ package raftstore
 import (
 	"errors"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -154,21 +155,40 @@ func (c *boundedConn) Write(data []byte) (int, error) {
 // written (hashicorp/raft#695). The measured cost is zero. Its pipelines do not depend on a consumer.
 type quietTransport struct {
 	raft.Transport
-	back *returns
+	back  *returns
+	leads func(follower) bool
+}
+
+// follower is a peer in one term of this leader.
+type follower struct {
+	id   raft.ServerID
+	term uint64
+}
+
+// leads reports whether a Raft still replicates to a follower. r is nil while it starts.
+func leads(r *raft.Raft, f follower) bool {
+	if r == nil || r.State() != raft.Leader || r.CurrentTerm() != f.term {
+		return false
+	}
+	members := r.GetConfiguration().Configuration().Servers
+	return slices.ContainsFunc(members, func(s raft.Server) bool { return s.ID == f.id })
 }
 
 // AppendEntries implements raft.Transport. A request to an unreachable peer ends with an error when the peer answers a
-// heartbeat. Otherwise Raft would continue its back-off of up to ten seconds after the peer has returned.
+// heartbeat. Otherwise Raft would continue its back-off of up to ten seconds after the peer has returned. It also
+// ends when this node no longer leads the peer, because Raft sends heartbeats for as long as the request waits.
 func (t quietTransport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
 	err := t.Transport.AppendEntries(id, target, args, resp)
 	heartbeat := len(args.Entries) == 0 && args.PrevLogEntry == 0 && args.PrevLogTerm == 0 && args.LeaderCommitIndex == 0
+
+	peer := follower{id, args.Term}
 	switch {
-	case heartbeat && err == nil:
-		t.back.answered(id)
+	case heartbeat && (err == nil || !t.leads(peer)):
+		t.back.release(peer)
 	case !heartbeat && err != nil:
-		t.back.await(id)
+		t.back.await(peer)
 	}
 	return err
 }
@@ -177,24 +197,25 @@ func (t quietTransport) AppendEntries(
 type returns struct {
 	end     <-chan struct{} // ends the wait
 	mu      sync.Mutex
-	waiting map[raft.ServerID]chan struct{}
+	waiting map[follower]chan struct{}
 }
 
-func (r *returns) answered(id raft.ServerID) {
+func (r *returns) release(peer follower) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if waiting := r.waiting[id]; waiting != nil {
+	waiting := r.waiting[peer]
+	if waiting != nil {
 		close(waiting)
-		delete(r.waiting, id)
+		delete(r.waiting, peer)
 	}
 }
 
-func (r *returns) await(id raft.ServerID) {
+func (r *returns) await(peer follower) {
 	r.mu.Lock()
-	waiting := r.waiting[id]
+	waiting := r.waiting[peer]
 	if waiting == nil {
 		waiting = make(chan struct{})
-		r.waiting[id] = waiting
+		r.waiting[peer] = waiting
 	}
 	r.mu.Unlock()
 	select {
@@ -224,8 +245,8 @@ type quietPreVoteTransport struct {
 }
 
 // quiet wraps the transport for a Raft that ends when end is closed.
-func quiet(t raft.Transport, end <-chan struct{}) raft.Transport {
-	inner := quietTransport{t, &returns{end: end, waiting: map[raft.ServerID]chan struct{}{}}}
+func quiet(t raft.Transport, end <-chan struct{}, leads func(follower) bool) raft.Transport {
+	inner := quietTransport{t, &returns{end: end, waiting: map[follower]chan struct{}{}}, leads}
 	if preVote, ok := t.(raft.WithPreVote); ok {
 		return quietPreVoteTransport{inner, preVote}
 	}

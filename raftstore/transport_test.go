@@ -112,7 +112,7 @@ func TestReplicationWaitsForThePeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		end := make(chan struct{})
 		peer := &away{}
-		transport := quiet(peer, end)
+		transport := quiet(peer, end, func(follower) bool { return true })
 		heartbeat, entries := &raft.AppendEntriesRequest{Term: 2}, &raft.AppendEntriesRequest{
 			Term: 2, PrevLogEntry: 7, PrevLogTerm: 1,
 		}
@@ -161,7 +161,7 @@ func newTCPTransport(t *testing.T) raft.Transport {
 func TestPipelineNeedsNoConsumer(t *testing.T) {
 	t.Parallel()
 	const requests = 50
-	leader, follower := quiet(newTCPTransport(t), nil), newTCPTransport(t)
+	leader, follower := quiet(newTCPTransport(t), nil, nil), newTCPTransport(t)
 	stop := make(chan struct{})
 	defer close(stop)
 	go func() {
