@@ -95,9 +95,8 @@ func TestShutdownOfAVirtualMachine(t *testing.T) {
 	c.Must(c.Declare(c.InMachine, "bake = \"0s\"\nkeep_previous = \"0s\"")...)
 	before := c.Settle(1)
 	harness.ShutDown(t, c.Node)
-	left, err := c.Hypervisor.Virsh(t.Context(), "list --all --name")
-	harness.FailOn(t, err)
-	if strings.TrimSpace(left) != "" {
+	left := harness.Domains(t, c.Hypervisor)
+	if left != "" {
 		t.Errorf("libvirt still has %s", left)
 	}
 	harness.FailOn(t, c.Node.Restart(t.Context()))

@@ -123,8 +123,9 @@ func TestLibvirtPage(t *testing.T) {
 			CombinedOutput(); err != nil {
 			t.Errorf("teardown: %v\n%s", err, out)
 		}
-		if left, err := h.Virsh(context.Background(), "list --all --name"); err != nil || strings.TrimSpace(left) != "" {
-			t.Errorf("after the teardown libvirt has %q, %v", left, err)
+		left := harness.Domains(t, h)
+		if left != "" {
+			t.Errorf("after the teardown libvirt has %q", left)
 		}
 	})
 	for _, s := range harness.Tour(t, "docs/drivers/libvirt.md", "Try it", 6) {

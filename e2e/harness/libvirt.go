@@ -14,6 +14,7 @@ import (
 	"github.com/instarhq/instar/e2e/hypervisor"
 	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // LibvirtBin returns a folder with all programs and the driver libvirt.
@@ -100,17 +101,23 @@ func (c *LibvirtCluster) Settle(revision int) (domain string) {
 		c.Fatalf("rollout %s is %s, want revision %d active: %+v", r.ID(), r.Phase, revision, r.Failure)
 	}
 
-	var out string
-	c.Await("a driver that has just started to end its test of KVM", func() bool {
-		var err error
-		out, err = c.Hypervisor.Virsh(c.Context(), "list --all --name")
-		FailOn(c.T, err)
-		return !strings.Contains(out, "probe-instar-")
-	})
+	out := Domains(c.T, c.Hypervisor)
 	for id := range c.Serving() {
 		if len(strings.Fields(out)) != 1 || !strings.Contains(out, id) {
 			c.Fatalf("libvirt has the domains %q, want only that of %s", out, id)
 		}
 	}
-	return strings.TrimSpace(out)
+	return out
+}
+
+// Domains lists the machines of libvirt. It first waits for the end of those with which a starting driver tests KVM.
+func Domains(t *testing.T, h *hypervisor.Hypervisor) (names string) {
+	t.Helper()
+	waittest.Until(t, "the test of KVM has ended", func() bool {
+		out, err := h.Virsh(context.Background(), "list --all --name") // also during the cleanup
+		FailOn(t, err)
+		names = strings.TrimSpace(out)
+		return !strings.Contains(names, "probe-instar-")
+	})
+	return names
 }
