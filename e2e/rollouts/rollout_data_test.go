@@ -94,6 +94,7 @@ func TestASessionWithVolumes(t *testing.T) {
 	c := harness.NewCluster(t)
 	c.Must(declareMigrating(c, "flock -n data/log true && echo start >>data/log", "", "")...)
 	wantTexts(c, strings.Fields("run db -- true"), 0, "volume db/data is not mounted", "instar run -volumes db")
+	wantTexts(c, strings.Fields("run db -- env PGPASSWORD=s3cret true"), 0, "seems to have a password")
 	wantTexts(c, strings.Fields("run -volumes db -- true"), 1, "instar service scale db 0 -wait")
 
 	// What a session leaves in the background must end with it, or it would keep the lock.
