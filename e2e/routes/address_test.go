@@ -316,9 +316,14 @@ func TestAddressRefusalsAndAnotherKeepalived(t *testing.T) {
 	program, theirs := need.Program(t, "keepalived"), floating{f.Machines, f.Lab.Address(200)}
 	for host := 1; host <= 2; host++ {
 		config := f.write(fmt.Sprint("theirs", host), fmt.Sprintf("vrrp_instance theirs {\ninterface eth0\n"+
-			"virtual_router_id 51\npriority %d\nvirtual_ipaddress {\n%s/24\n}\n}\n", 200-50*host, theirs.ip))
-		command := f.command(f.Lab.Wrap(host,
-			[]string{program, "-nlGP", "-f", config, "-p", config + ".pid", "-r", config + ".vrrp"}))
+			"virtual_router_id 51\npriority %d\nvirtual_ipaddress {\n%s/24\n}\n}\nbfd_instance peer {\nneighbor_ip %s\n}\n",
+			200-50*host, theirs.ip, f.Lab.Address(3-host)))
+		args := []string{program, "-nlGP", "-f", config, "-p", config + ".pid", "-r", config + ".vrrp"}
+		if host == 2 { // the hosts share /run, where the first one holds the usual file
+			args = append(args, "-b", config+".bfd")
+		}
+
+		command := f.command(f.Lab.Wrap(host, args))
 		command.Stderr = os.Stderr // it says why it does not start
 		harness.FailOn(t, command.Start())
 	}

@@ -28,6 +28,7 @@ const (
 	logFile     = "keepalived.log"
 	parentFile  = "keepalived.pid"
 	childFile   = "vrrp.pid"
+	bfdFile     = "bfd.pid"
 	penaltyFile = "penalty"
 	linksFile   = "links.json"     // the interfaces that keepalived has used
 	ownedFile   = "addresses.json" // the IPs that keepalived may have put on an interface
@@ -151,6 +152,21 @@ func removeIP(ctx context.Context, ip netip.Addr) error {
 	return nil
 }
 
+// arguments keep keepalived away from the files of another one on the machine.
+func (p process) arguments(ctx context.Context, program string) []string {
+	arguments := []string{
+		"--dont-fork", "--dont-respawn", "--log-console", "--no-syslog", "--vrrp",
+		"-f", p.file(configFile), "-p", p.file(parentFile), "-r", p.file(childFile),
+	}
+
+	// It checks this file although it uses no BFD. A build without BFD refuses the option.
+	help, _ := exec.CommandContext(ctx, program, "--help").CombinedOutput() // the start reports a broken program
+	if bytes.Contains(help, []byte("--bfd_pid")) {
+		arguments = append(arguments, "--bfd_pid", p.file(bfdFile))
+	}
+	return arguments
+}
+
 // restart starts keepalived, which first removes the addresses that its predecessor has left.
 func (p process) restart(ctx context.Context) error {
 	if err := p.stop(ctx, syscall.SIGKILL); err != nil {
@@ -165,8 +181,7 @@ func (p process) restart(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = log.Close() }() // the process has its own descriptor
-	command := exec.Command(program, "--dont-fork", "--dont-respawn", "--log-console", "--no-syslog", "--vrrp",
-		"-f", p.file(configFile), "-p", p.file(parentFile), "-r", p.file(childFile))
+	command := exec.Command(program, p.arguments(ctx, program)...)
 	command.Stdout, command.Stderr, command.Dir, command.Env = log, log, p.dir, []string{}
 	command.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := command.Start(); err != nil {
