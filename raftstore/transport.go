@@ -176,7 +176,7 @@ func leads(r *raft.Raft, f follower) bool {
 
 // AppendEntries implements raft.Transport. A request to an unreachable peer ends with an error when the peer answers a
 // heartbeat. Otherwise Raft would continue its back-off of up to ten seconds after the peer has returned. It also
-// ends when this node no longer leads the peer, because Raft sends heartbeats for as long as the request waits.
+// ends with the term or the peer's membership, because Raft sends heartbeats for as long as the request waits.
 func (t quietTransport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
