@@ -47,6 +47,7 @@ type reference struct {
 type references struct {
 	all     []reference
 	numbers map[reference]int
+	braced  []string // the variables that are written as ${NAME}
 }
 
 // marker returns equal markers for equal references.
@@ -130,6 +131,7 @@ func (r *references) mark(text string, lookup template.Mapping) string {
 		end := len(m[0])
 		if m[2] != "" {
 			end = closingBrace(text)
+			r.braced = append(r.braced, m[2])
 		}
 		argument := strings.TrimSuffix(text[len(m[0]):end], "}")
 		b.WriteString(r.markOne(text[:end], m[1]+m[2], m[3], argument, lookup))

@@ -142,7 +142,8 @@ func (c *converter) withoutAccidents(name, value string) string {
 	}
 
 	return c.replace(value, func(ref reference) string {
-		isIntended := ref.name == strings.ToUpper(ref.name) || passwords.IsName(ref.name)
+		isIntended := slices.Contains(c.braced, ref.name) || ref.name == strings.ToUpper(ref.name) ||
+			passwords.IsName(ref.name)
 		if ref.presence != blank || ref.isSecret || isIntended {
 			return c.marker(ref)
 		}
