@@ -32,8 +32,10 @@ type BackupRepository struct {
 	// Paused is set by a restore of the cluster, which may be a trial. Nothing is written to the repository then.
 	Paused bool `json:"paused,omitempty"`
 	// RestoredFrom is the backup that has the restored state, while Paused; empty: a snapshot file has it.
-	RestoredFrom string    `json:"restored_from,omitempty"`
-	Complete     time.Time `json:"complete,omitzero"` // when the newest complete backup began
+	RestoredFrom string `json:"restored_from,omitempty"`
+	// RestoredSources has the time of each volume with a source in RestoredFrom, by VolumeID. Since level 11.
+	RestoredSources map[string]time.Time `json:"restored_sources,omitempty"`
+	Complete        time.Time            `json:"complete,omitzero"` // when the newest complete backup began
 	// Saved has the time of the newest backup of each volume that instar manages, by VolumeID.
 	Saved map[string]time.Time `json:"saved,omitempty"`
 	// Failing has the actions whose latest job has failed, except restores.

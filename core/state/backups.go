@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -22,7 +23,7 @@ func LastBackup(r Reader, vol *core.Volume) time.Time {
 	repository, _ := BackupRepository(r) // without one, nothing is saved
 	saved := repository.Saved[vol.ID()]
 	if vol.Source != "" && !repository.Excludes(vol.ID()) {
-		saved = repository.Complete
+		saved = cmp.Or(repository.RestoredSources[vol.ID()], repository.Complete)
 	}
 	if saved.Before(vol.Created) && !vol.Restored { // it is that of an earlier volume with this name
 		return time.Time{}
@@ -44,8 +45,6 @@ func FirstBackupHint(r Reader, vol *core.Volume) string {
 	case err != nil:
 		return "instar backup init ADDRESS, then instar backup schedule"
 	case repository.Excludes(vol.ID()) || !LastBackup(r, vol).IsZero():
-		return ""
-	case repository.RestoredFrom != "" && vol.Source != "": // the restored state is older than the end of that backup
 		return ""
 	case repository.Paused:
 		return "instar backup resume, then instar backup create"

@@ -25,7 +25,7 @@ func pauseBackups(ctx context.Context, snapshot Lister) (ops []core.Op, err erro
 		return nil, err
 	}
 	repository := &repositories[0]
-	repository.Paused, repository.RestoredFrom = true, ""
+	repository.Paused, repository.RestoredFrom, repository.RestoredSources = true, "", map[string]time.Time{}
 	for _, job := range jobs {
 		if !job.IsRunning() {
 			continue
@@ -37,7 +37,7 @@ func pauseBackups(ctx context.Context, snapshot Lister) (ops []core.Op, err erro
 	}
 	for _, t := range transfers {
 		if t.Job == repository.RestoredFrom && t.State == core.TransferDone {
-			repository.NoteSaved(&t.BackupPart)
+			noteRestored(repository, &t.BackupPart)
 		}
 		ops = append(ops, core.Op{Kind: core.KindBackupTransfer, ID: t.ID(), Delete: true, IfSeq: core.AnySeq})
 	}
@@ -48,4 +48,16 @@ func pauseBackups(ctx context.Context, snapshot Lister) (ops []core.Op, err erro
 	return append(ops, core.Op{
 		Kind: core.KindBackupRepository, ID: core.BackupRepositoryObject, Value: value, IfSeq: core.AnySeq,
 	}), err
+}
+
+// noteRestored records a part of the backup that is restored. The state in it is older than the end of that backup.
+func noteRestored(repository *core.BackupRepository, part *core.BackupPart) {
+	repository.NoteSaved(part)
+	if part.Source == "" {
+		return
+	}
+
+	for _, name := range part.Volumes {
+		repository.RestoredSources[core.VolumeID(part.Service, name)] = part.Taken
+	}
 }
