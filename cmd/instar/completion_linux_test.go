@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/cmd/clitest"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // inTerminal runs a program in a new terminal, types keys, and returns what the terminal has received until the
@@ -41,6 +42,7 @@ complete -o bashdefault -o default -F _instar instar
 `
 
 func TestTabInShells(t *testing.T) {
+	soak.Slow(t)
 	f := isolate(t)
 	f.Shop(t)
 	for name, text := range map[string]string{"released.bash": releasedBashScript, "unique.hcl": ""} {

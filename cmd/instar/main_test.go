@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/instarhq/instar/core/daemon/apitest"
 	"github.com/instarhq/instar/core/platform/scanner"
 	"github.com/instarhq/instar/core/platform/scanner/scannertest"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 func TestMain(m *testing.M) {
@@ -34,10 +36,16 @@ type testKey struct{}
 
 // TestScripts runs the scripts in testdata with the real program, and an API with an in-memory store.
 func TestScripts(t *testing.T) {
+	slowScripts := []string{"sbom", "driver_install", "driver_verify", "login"}
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata",
 		RequireExplicitExec: true,
 		Setup: func(env *testscript.Env) error {
+			script := env.T().(testing.TB)
+			if slices.Contains(slowScripts, path.Base(script.Name())) {
+				soak.Slow(script)
+			}
+
 			program, err := exec.LookPath(scanner.Name)
 			if err != nil {
 				return err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // certificate returns the certificate that the node uses.
@@ -68,6 +69,7 @@ func TestCertificateFollowsTheAddress(t *testing.T) {
 // The CA is rotated while a member is disconnected, and the cluster continues all the time. The new CA signs when the
 // member is back. The old CA is removed when no certificate of it is in use.
 func TestRotationWaitsForAMemberThatIsAway(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	all := found(t, 3, 0)
 	lead, rest := leader(all)

@@ -202,6 +202,7 @@ func TestLeaderLeaves(t *testing.T) {
 
 // A node that was removed while it was disconnected cannot return with its old data.
 func TestRemovedNodeIsOut(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	all := found(t, 3, 0)
 	first, rest := leader(all)

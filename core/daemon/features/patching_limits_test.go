@@ -9,6 +9,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/feature/backup/checkpoint"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // oldTogether applies services with one instance, which all become too old at the same moment.
@@ -44,6 +45,7 @@ func (p *patches) oldTogether(count int, rebuilt bool) (first map[string]bool) {
 
 // At most four services replace instances because of their age, one by one or with a rollout of a newer artifact.
 func TestManyServicesReachMaxAgeTogether(t *testing.T) {
+	soak.Slow(t)
 	for _, rebuilt := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			p := patchesOf(newWorld(t))
@@ -71,6 +73,7 @@ func TestManyServicesReachMaxAgeTogether(t *testing.T) {
 
 // Services whose replacement a policy refuses do not keep the others from theirs.
 func TestRefusedServicesDoNotHoldMaxAgeBack(t *testing.T) {
+	soak.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		p := patchesOf(newWorld(t))
 		frozen := core.DeclaredPolicy{Name: "frozen", Spec: core.PolicySpec{

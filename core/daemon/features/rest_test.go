@@ -6,10 +6,12 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // I14: the leader writes nothing while services wait, whatever they wait for.
 func TestNothingIsWrittenWhileServicesWait(t *testing.T) {
+	soak.Slow(t)
 	approval := &core.ApprovalSpec{By: 1, Within: core.Duration(8 * time.Hour)}
 	for name, begin := range map[string]func(w *world){
 		"nothing": func(*world) {},

@@ -17,6 +17,7 @@ import (
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/e2e/generated"
 	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 const docs = "../../../docs/observability"
@@ -119,6 +120,7 @@ func TestDocsNameRealMetrics(t *testing.T) {
 
 // promtool, of the Debian package prometheus, reads the rules and tries them.
 func TestAlertRules(t *testing.T) {
+	soak.Slow(t)
 	promtool := need.Program(t, "promtool")
 	for _, args := range [][]string{{"check", "rules", "alerts.yaml"}, {"test", "rules", "alerts_test.yaml"}} {
 		cmd := exec.CommandContext(t.Context(), promtool, args...)

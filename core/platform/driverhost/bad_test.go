@@ -190,6 +190,7 @@ func TestHangingCallsMarkTheTarget(t *testing.T) {
 }
 
 func TestStoppedProcessIsReplaced(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	cfg := config(t, install(t, "instar-compute-good")).Impatient()
 	h := start(t, cfg)

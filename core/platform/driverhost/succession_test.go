@@ -11,6 +11,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/driverhost"
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/durable"
 	"github.com/instarhq/instar/sdk/kit/waittest"
@@ -121,6 +122,7 @@ func TestI9LateDataPlaneStaysWithoutASuccessor(t *testing.T) {
 
 // A process that neither answers nor hands over must not keep its listeners for ever.
 func TestHungDataPlaneIsReplaced(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	cfg, old, serving := lateDataPlane(t, "refuse")
 	h := start(t, cfg.Impatient())

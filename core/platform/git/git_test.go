@@ -18,6 +18,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 
 	"github.com/instarhq/instar/core/platform/git/gittest"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 func must(t *testing.T, err error) {
@@ -67,6 +68,7 @@ func noise(n int) string {
 // History is never downloaded. Other files are downloaded only from a server without partial clones, and large ones are
 // not kept.
 func TestHugeRepository(t *testing.T) {
+	soak.Slow(t)
 	s := gittest.New(t)
 	s.Commit("history", gittest.Files{"old.bin": noise(3 << 20)})
 	files := gittest.Files{"old.bin": "", "assets/video.bin": noise(5 << 20), "assets/photo.jpg": noise(1 << 20)}

@@ -50,6 +50,7 @@ func TestCrashInCreate(t *testing.T) {
 
 // TestCrashAndCreateAtOnce does the same, but repeats Create before the new process has finished the cleanup.
 func TestCrashAndCreateAtOnce(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	needEngine(t)
 	for _, step := range []string{"created", "started"} {

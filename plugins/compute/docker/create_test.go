@@ -181,6 +181,7 @@ func TestALogServerThatIsDown(t *testing.T) {
 // TestTheLongestText checks the kernel's limit for texts. The longest one must work, and one more byte must be refused
 // before a container is created.
 func TestTheLongestText(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	needEngine(t)
 	r := newRig(t, engine, "")

@@ -92,6 +92,7 @@ func oldFile(t *testing.T, name string) *bytes.Buffer {
 // TestNoDrift uses an instance in ordinary ways, while its program writes new files and files of the image. None of
 // this is drift.
 func TestNoDrift(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	needEngine(t)
 	r := newRig(t, engine, "")

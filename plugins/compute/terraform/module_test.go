@@ -42,6 +42,7 @@ func wantInvalid(t *testing.T, err error, text string) {
 
 // TestModulesOutsideTheDirectory uses the usual layout of a repository, as a directory and from Git.
 func TestModulesOutsideTheDirectory(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	top := writeFiles(t, map[string]string{
 		"live/web/main.tf": "module \"inner\" { source = \"./inner\" }\n" +

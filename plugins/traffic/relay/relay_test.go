@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/traffic/proxy/handover"
 	"github.com/instarhq/instar/plugins/traffic/relay"
 	"github.com/instarhq/instar/plugins/traffic/relay/plan"
@@ -268,6 +269,7 @@ func TestUnreachableInstanceRefusesConnections(t *testing.T) {
 }
 
 func TestRefusesStrangersAndOtherPorts(t *testing.T) {
+	soak.Slow(t)
 	a := newAuthority(t)
 	p := newPair(t, a)
 	client, server := p.connect(t)
