@@ -25,7 +25,8 @@ const (
 //	9  machines that shut down: LevelShutdown
 //	10 snapshots of frozen programs, and moves of volumes: LevelResilience
 //	11 data that is set aside, and purposes of volume snapshots: LevelKeeping
-const Level = LevelKeeping
+//	12 comparisons of copies, and what restores, drills and targets prove: LevelVerified
+const Level = LevelVerified
 
 // LevelRolling is the level that rolling rollouts came with.
 const LevelRolling = 2
@@ -58,6 +59,9 @@ const LevelResilience = 10
 
 // LevelKeeping is the level at which every node sets aside data that may be the last or the newest (I15).
 const LevelKeeping = 11
+
+// LevelVerified is the level at which every node can compare a copy with its volume (I17).
+const LevelVerified = 12
 
 // ClusterObject is the id of the only Cluster object.
 const ClusterObject = "cluster"
