@@ -62,7 +62,7 @@ demo-patching: programs scanner ## an advisory comes, and a shop that has the vu
 test: ## the short tests; installs what they need
 	$(SCRATCH) .ci/test
 
-test-%: ## race, modules or upgrade: what CI runs beside make test and make lint; host: the package on machines with systemd; debian: with the programs of Debian 13
+test-%: ## stories, race, modules or upgrade: what CI runs beside make test and make lint; host: the package on machines with systemd; debian: with the programs of Debian 13
 	$(SCRATCH) .ci/soak $*
 
 soak: ## the long tests, and every benchmark in short; PART=NAME: one part of them; FULL=1: all tests at full length, with the race detector

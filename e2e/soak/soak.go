@@ -20,6 +20,8 @@ const (
 	Full
 	// Host tests boot real machines. `make test-host` runs them, as a part of `make soak`.
 	Host
+	// Story tests show one promise of the README in about a minute. `make test-stories` runs them, for every change.
+	Story
 )
 
 // Only marks a test that `make test` skips.
