@@ -147,6 +147,15 @@ type BackupGap struct {
 	Reason string `json:"reason"`
 }
 
+// The contents of a backup that have no name of their own, as in BackupGap.What. Backups store these texts.
+const (
+	SecretsContent   = "secrets"
+	ArtifactsContent = "artifacts"
+)
+
+// VolumeContent returns the BackupGap.What of the volume with a VolumeID.
+func VolumeContent(id string) string { return "volume " + id }
+
 // BackupPart is one restic snapshot of a backup: volumes of a service, or else the configuration of a node.
 type BackupPart struct {
 	Node    string   `json:"node"`
@@ -176,7 +185,7 @@ func (p *BackupPart) Contents() (names []string) {
 		return []string{"configuration of " + p.Node}
 	}
 	for _, name := range p.Volumes {
-		names = append(names, "volume "+VolumeID(p.Service, name))
+		names = append(names, VolumeContent(VolumeID(p.Service, name)))
 	}
 	return names
 }

@@ -120,7 +120,7 @@ func (r *run) confirmData(ctx context.Context, s *drill.Service, ofClient error)
 			s.Note("its data is from the earlier backup " + from.Name)
 		}
 		for _, part := range from.Parts {
-			if slices.Contains(part.Contents(), "volume "+id) {
+			if slices.Contains(part.Contents(), core.VolumeContent(id)) {
 				r.noteAge(s, &part)
 			}
 		}

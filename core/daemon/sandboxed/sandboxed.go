@@ -97,7 +97,7 @@ func (r *run) perform(ctx context.Context, version string, abort func(error)) (e
 
 	// This machine has the keys, and may have the source of an artifact. After the loss of the site, none has.
 	for _, gap := range r.Backup.Missing {
-		if gap.What == "secrets" || gap.What == "artifacts" {
+		if gap.What == core.SecretsContent || gap.What == core.ArtifactsContent {
 			return fmt.Errorf("the backup lacks %s: %s", gap.What, gap.Reason)
 		}
 	}

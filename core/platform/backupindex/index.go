@@ -208,7 +208,7 @@ func (c Catalog) Choose(want Choice) (core.BackupSummary, error) {
 
 // isLackingIn reports whether a backup has other data of the service, but lacks the data that matters.
 func (want Choice) isLackingIn(b *core.BackupSummary, parts Catalog) bool {
-	name := volumeContent(core.VolumeID(want.Service, want.Volume))
+	name := core.VolumeContent(core.VolumeID(want.Service, want.Volume))
 	if want.Volume != "" {
 		return slices.Contains(b.Lacks, name)
 	}

@@ -15,12 +15,6 @@ import (
 // Indexes of older versions lack these tags.
 const partKey = "part"
 
-// imageContent is the BackupGap.What of an image.
-const imageContent = "artifacts"
-
-// volumeContent returns the BackupGap.What of a volume.
-func volumeContent(id string) string { return "volume " + id }
-
 // IndexTags returns the tags of an index.
 func IndexTags(b *core.Backup) []string {
 	return append(summaryTags(&b.BackupSummary), contentTags(b)...)
@@ -34,7 +28,7 @@ func contentTags(b *core.Backup) (tags []string) {
 		}
 	}
 	for _, image := range b.Images {
-		add(image.Snapshot, imageContent)
+		add(image.Snapshot, core.ArtifactsContent)
 	}
 	return tags
 }
@@ -146,7 +140,7 @@ func (c Catalog) WithoutLostParts(saved core.Backup) core.Backup {
 		if c.hasID(image.Snapshot) {
 			b.Images = append(b.Images, image)
 		} else {
-			lose(image.Snapshot, imageContent)
+			lose(image.Snapshot, core.ArtifactsContent)
 		}
 	}
 	return b
@@ -157,7 +151,7 @@ func (c Catalog) NewestWith(clusterID, volumeID string) string {
 	for _, index := range slices.Backward(c) {
 		for _, content := range index.Values(partKey) {
 			id, what, _ := strings.Cut(content, ":")
-			isVolume := what == volumeContent(volumeID) && index.Value("cluster-id") == clusterID
+			isVolume := what == core.VolumeContent(volumeID) && index.Value("cluster-id") == clusterID
 			if isVolume && c.hasID(id) {
 				return index.Value("backup")
 			}

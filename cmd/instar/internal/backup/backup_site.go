@@ -31,7 +31,7 @@ type site struct {
 	begun   string // the backup whose state the node has already; empty: none
 	catalog backupindex.Catalog
 	backup  core.Backup
-	indexes map[string]*core.Backup // that were read, by name
+	history *backupindex.History
 	report  *follow.DataReport
 	leftOut []string // the volumes whose data the command does not restore
 }
@@ -115,7 +115,7 @@ func (s *site) chooseBackup(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	s.indexes = map[string]*core.Backup{s.backup.Name: &s.backup}
+	s.history = s.catalog.History(s.repository, &s.backup)
 	s.printBackup(&s.backup)
 	s.sayNewerBackup()
 	return s.Confirm(s.c, "Restore this cluster on node "+s.node+", and start its services?")

@@ -14,7 +14,6 @@ import (
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
-	"github.com/instarhq/instar/core/platform/backupindex"
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
@@ -64,7 +63,7 @@ func (s *site) findVolumes(ctx context.Context) (map[string]wantedVolumes, error
 	volumes, err := connect.All(ctx, s.api.Volumes, client.List{})
 	wanted := map[string]wantedVolumes{}
 	for _, view := range volumes {
-		v, what := &view.Volume, "volume "+view.Volume.ID()
+		v, what := &view.Volume, core.VolumeContent(view.Volume.ID())
 		of := wanted[v.Service]
 		switch {
 		case slices.ContainsFunc(s.backup.Omitted, func(g core.BackupGap) bool { return g.What == what }):
@@ -88,7 +87,7 @@ func (s *site) restoreService(ctx context.Context, service string, wanted wanted
 	var backups []*core.Backup
 	var saved, missing []string
 	for _, volume := range slices.Concat(wanted.inUse, wanted.unused) {
-		b, err := s.newestWith(ctx, service, volume)
+		b, err := s.history.NewestWith(ctx, service, volume)
 		switch isInUse := slices.Contains(wanted.inUse, volume); {
 		case isInUse && err != nil:
 			return err
@@ -103,10 +102,10 @@ func (s *site) restoreService(ctx context.Context, service string, wanted wanted
 			backups = append(backups, b)
 		}
 	}
-	slices.SortFunc(backups, func(a, b *core.Backup) int { return b.Time.Compare(a.Time) })
+	slices.SortFunc(backups, s.history.NewestFirst)
 
 	if len(saved) > 0 {
-		b, err := s.newestWith(ctx, service, saved...)
+		b, err := s.history.NewestWith(ctx, service, saved...)
 		if b == nil {
 			return cmp.Or(err, s.errNoBackup(english.And(saved)+" together"))
 		}
@@ -127,46 +126,6 @@ func (s *site) restoreService(ctx context.Context, service string, wanted wanted
 
 func (s *site) errNoBackup(what string) error {
 	return fmt.Errorf("no backup up to %s has %s", s.backup.Time.Format(time.RFC3339), what)
-}
-
-// newestWith returns the newest backup up to the chosen one that has all of some volumes; nil: there is none.
-func (s *site) newestWith(ctx context.Context, service string, volumes ...string) (*core.Backup, error) {
-	for _, b := range s.catalog.Backups(s.backup.ClusterID) {
-		lacksOne := slices.ContainsFunc(volumes, func(v string) bool { return slices.Contains(b.Lacks, v) })
-		if b.Time.After(s.backup.Time) || !slices.Contains(b.Services, service) || lacksOne {
-			continue
-		}
-
-		if s.indexes[b.Name] == nil {
-			// A name may have opened a catalog with gaps, and only a whole one shows which earlier backup is the newest.
-			whole, err := backupindex.List(ctx, s.repository)
-			if err != nil {
-				return nil, err
-			}
-			if len(whole) != len(s.catalog) {
-				s.catalog = whole
-				return s.newestWith(ctx, service, volumes...)
-			}
-
-			index, err := s.catalog.Read(ctx, s.repository, b.Name)
-			if err != nil {
-				return nil, err
-			}
-			s.indexes[b.Name] = &index
-		}
-		if hasAll(s.indexes[b.Name], volumes) {
-			return s.indexes[b.Name], nil
-		}
-	}
-	return nil, nil
-}
-
-func hasAll(b *core.Backup, volumes []string) bool {
-	var has []string
-	for _, part := range b.Parts {
-		has = append(has, part.Contents()...)
-	}
-	return !slices.ContainsFunc(volumes, func(v string) bool { return !slices.Contains(has, v) })
 }
 
 // fetchMissing restores those volumes of a service from a backup that have no data on this node.
@@ -226,7 +185,7 @@ func (s *site) sayOutcome(ctx context.Context) {
 }
 
 func (s *site) sayNewerBackup() {
-	if all := s.catalog.Backups(s.backup.ClusterID); len(all) > 0 && all[0].Name != s.backup.Name {
+	if all := s.history.Backups(); len(all) > 0 && all[0].Name != s.backup.Name {
 		s.report.Warn("newer data is in backup %s of %s", all[0].Name, follow.Moment(all[0].Time))
 	}
 }

@@ -133,7 +133,7 @@ func (o *Order) findData(r state.Reader, s *Service) {
 	for _, v := range s.Spec.Volumes {
 		id := v.ID(s.Service)
 		stored, _ := state.Volumes.Get(r, id)
-		isItsGap := func(g core.BackupGap) bool { return g.What == "volume "+id }
+		isItsGap := func(g core.BackupGap) bool { return g.What == core.VolumeContent(id) }
 		isSaved := slices.ContainsFunc(o.Backup.Parts, func(p core.BackupPart) bool {
 			return p.Source != "" && core.ContainsSource(p.Source, v.Source)
 		})

@@ -197,9 +197,9 @@ func (r *runner) writeState(ctx context.Context, path, recipient string, b *core
 	}
 	b.Cluster, b.ClusterID, b.Records, b.Bytes = manifest.Cluster, manifest.ClusterID, manifest.Head.Size, b.Bytes+size
 	if lost := r.Secrets.LostNames(r.State.View()); len(lost) > 0 {
-		lack(b, "secrets", "no voter has given the keys of "+english.Some(lost, 5))
+		lack(b, core.SecretsContent, "no voter has given the keys of "+english.Some(lost, 5))
 	} else if len(manifest.Secrets.Sealed) == 0 {
-		lack(b, "secrets", manifest.Secrets.Problem)
+		lack(b, core.SecretsContent, manifest.Secrets.Problem)
 	}
 	return nil
 }
@@ -227,8 +227,8 @@ func (n notingExporter) Export(ctx context.Context, driver string, digest core.D
 func (n notingExporter) noteGap(driver string, digest core.Digest, err error) {
 	why := fmt.Sprintf("%.19s of %s: %v", digest, driver, err)
 	if _, isUsed := n.inUse[driver][digest]; isUsed && core.CodeOf(err) != core.CodeUnsupported {
-		lack(n.backup, "artifacts", why)
+		lack(n.backup, core.ArtifactsContent, why)
 	} else {
-		n.backup.Omitted = append(n.backup.Omitted, core.BackupGap{What: "artifacts", Reason: why})
+		n.backup.Omitted = append(n.backup.Omitted, core.BackupGap{What: core.ArtifactsContent, Reason: why})
 	}
 }

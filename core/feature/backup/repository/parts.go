@@ -81,7 +81,7 @@ func excludedVolumes(r state.Reader) (gaps []core.BackupGap) {
 	stored, _ := state.BackupRepository(r)
 	for _, vol := range dataVolumes(r) {
 		if stored.Excludes(vol.ID()) {
-			gaps = append(gaps, core.BackupGap{What: "volume " + vol.ID(), Reason: "it is excluded"})
+			gaps = append(gaps, core.BackupGap{What: core.VolumeContent(vol.ID()), Reason: "it is excluded"})
 		}
 	}
 	return gaps
