@@ -38,7 +38,7 @@ type root struct {
 	// How a patch [derives artifacts](../operation/derived-images.md) of a compute driver. Every voter needs the same
 	// blocks.
 	Derive []deriveBlock `hcl:"derive,block"`
-	// The [directories of this node](../data/volumes.md#directories-of-the-node) that services may use as the `source` of
+	// The [directories of this node](../data/host-directories.md) that services may use as the `source` of
 	// a volume.
 	Volumes *volumesBlock `hcl:"volumes,block"`
 	// The authority that issues [certificates of routes](../services/certificates.md#another-authority). Every voter needs
