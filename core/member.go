@@ -192,6 +192,15 @@ type Lease struct {
 	Node   string    `json:"node"`  // the holder; empty: none
 	Epoch  uint64    `json:"epoch"` // grows with every new holder
 	Since  time.Time `json:"since"`
+
+	// Backend has the instances or routes, as the node BackendFrom has reported it. Only a node that reaches it can
+	// hold the lease. Zero: not known yet. These and the next fields exist since level 12.
+	Backend     Backend `json:"backend,omitzero"`
+	BackendFrom string  `json:"backend_from,omitempty"`
+	// Paused: the cluster was restored, and its original may still use the backend. The holder only lists instances.
+	Paused bool `json:"paused,omitempty"`
+	// GivenUp: an operator has said that nothing must wait for the target. It ends when a node controls it again.
+	GivenUp bool `json:"given_up,omitempty"`
 }
 
 // LeaseID is the id of a lease object: "compute/ec2/eu".

@@ -82,6 +82,10 @@ type Target struct {
 	Unsupported Unsupported `json:"unsupported,omitzero"`
 	// Unmounted has the ids of running instances that have not mounted their volumes, with spaces between them.
 	Unmounted string `json:"unmounted,omitempty"`
+	// Backend is what a shared target has reached when it was last healthy; zero: unknown. Since level 12.
+	Backend Backend `json:"backend,omitzero"`
+	// GivenUp: an operator has said that this unhealthy target forwards nothing. For a shared one, see its Lease.
+	GivenUp bool `json:"given_up,omitempty"`
 }
 
 // CarriesRoutes reports whether routes of services can use a target. instard runs the drivers relay and keepalived for

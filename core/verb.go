@@ -157,6 +157,13 @@ const (
 	VerbAddressResume Verb = "address.resume"
 )
 
+// The verbs of targets.
+const (
+	VerbTargetAccept Verb = "target.accept"
+	VerbTargetGiveUp Verb = "target.give-up"
+	VerbTargetResume Verb = "target.resume"
+)
+
 // Backups in a restic repository.
 const (
 	VerbBackupAdvance    Verb = "backup.advance" // a transfer has reached its next state

@@ -38,10 +38,21 @@ func validateTargets(ctx context.Context, cfg Config) (_ []core.Driver, err erro
 	}
 	defer func() { err = errors.Join(err, host.Close()) }()
 	found, problems := host.Discover(ctx)
-	if _, err := configure(cfg.Targets, found); err != nil {
+	targets, err := configure(cfg.Targets, found)
+	if err != nil {
 		return found, err
 	}
-	return found, missingDrivers(cfg, found, problems)
+	if err := missingDrivers(cfg, found, problems); err != nil {
+		return found, err
+	}
+
+	var refused []error
+	for _, t := range targets {
+		if err := host.CheckTarget(ctx, driverhost.TargetConfig(t)); err != nil {
+			refused = append(refused, core.Errorf(core.CodeInvalid, "target %s %q %q: %v", t.Kind, t.Driver, t.Name, err))
+		}
+	}
+	return found, errors.Join(refused...)
 }
 
 // missingDrivers returns the targets without an installed driver.

@@ -2,6 +2,7 @@ package ec2
 
 import (
 	"context"
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -35,6 +36,15 @@ func (*Driver) Describe(context.Context) (sdk.Description, error) {
 		Capabilities: []sdk.Capability{sdk.CapLogs, sdk.CapUsage, sdk.CapCommand, sdk.CapSecrets, sdk.CapCheck},
 		Target:       targetSchema, Workload: workloadSchema,
 	}, nil
+}
+
+// CheckTarget implements sdk.TargetChecker.
+func (*Driver) CheckTarget(_ context.Context, config json.RawMessage) error {
+	var c targetConfig
+	if err := sdk.Decode(targetSchema, config, &c); err != nil {
+		return err
+	}
+	return c.check()
 }
 
 // Configure implements sdk.Driver. It does not call AWS.

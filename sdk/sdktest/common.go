@@ -25,9 +25,11 @@ func commonChecks(kind sdk.Kind, open func(T) commonFixture) []Check {
 		{"describe/complete", "Describe is complete and valid, and returns the same each time", func(t T) {
 			checkDescription(t, open(t).driver, kind)
 		}},
-		{"describe/before-configure", "Describe needs no configuration", func(t T) {
+		{"describe/before-configure", "Describe and CheckTarget need no configuration", func(t T) {
 			f := open(t)
-			checkDescription(t, f.fresh(t), kind)
+			d := f.fresh(t)
+			checkDescription(t, d, kind)
+			checkTargetCheck(t, d, f.request.Config)
 		}},
 		{"configure/idempotent", "Configure with the same request is a no-op", func(t T) {
 			f := open(t)
@@ -72,9 +74,10 @@ func commonChecks(kind sdk.Kind, open func(T) commonFixture) []Check {
 			}
 			f.wantNotLogged(t, secret)
 		}},
-		{"probe/at-once", "Probe reports at once and returns when its context ends", func(t T) {
+		{"probe/at-once", "Probe reports at once, with a stable identity, and returns when its context ends", func(t T) {
 			f := open(t)
 			checkProbe(t, f.Harness, f.driver)
+			checkIdentity(t, f)
 		}},
 		{"probe/callback-error", "Probe returns the error of its callback", func(t T) {
 			f := open(t)

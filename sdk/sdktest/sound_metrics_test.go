@@ -2,7 +2,9 @@ package sdktest_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"sync"
@@ -38,7 +40,22 @@ func (d *soundMetrics) Configure(_ context.Context, req sdk.ConfigureRequest) er
 
 // Probe implements sdk.Driver.
 func (d *soundMetrics) Probe(ctx context.Context, report func(sdk.Health) error) error {
-	return d.lab.probe(ctx, func() bool { return d.call(ctx) == nil }, report)
+	identity := "one backend"
+	if d.fault == "has a new identity in each process" {
+		identity = fmt.Sprintf("%p", d)
+	}
+	return d.lab.probe(ctx, func() bool { return d.call(ctx) == nil }, func(h sdk.Health) error {
+		h.Attributes = map[string]string{sdk.Identity: identity}
+		return report(h)
+	})
+}
+
+// CheckTarget implements sdk.TargetChecker.
+func (d *soundMetrics) CheckTarget(context.Context, json.RawMessage) error {
+	if d.fault == "calls every target valid" {
+		return nil
+	}
+	return sdk.Unsupported("only the schema is checked")
 }
 
 func (d *soundMetrics) call(ctx context.Context) error {
@@ -193,6 +210,8 @@ var wrongMetrics = []wrong{
 	{"accepts values of a wrong type", "configure/schema"},
 	{"is lost after a refused Configure", "configure/schema"},
 	{"a second Configure is refused", "configure/idempotent"},
+	{"has a new identity in each process", "probe/at-once"},
+	{"calls every target valid", "describe/before-configure"},
 	{"probe blocks on cancel", "probe/at-once"},
 	{"ignores callbacks' errors", "probe/callback-error"},
 	{"describes itself anew each time", "describe/before-configure"},

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -42,6 +43,12 @@ var _ sdk.TargetRemover = driverClient{}
 // RemoveTarget implements sdk.TargetRemover.
 func (c driverClient) RemoveTarget(ctx context.Context) error {
 	_, err := c.driver.RemoveTarget(ctx, &driverv1.RemoveTargetRequest{})
+	return fromStatus(ctx, err)
+}
+
+// CheckTarget implements sdk.TargetChecker. The error is Unsupported if the driver does not.
+func (c driverClient) CheckTarget(ctx context.Context, config json.RawMessage) error {
+	_, err := c.driver.CheckTarget(ctx, &driverv1.CheckTargetRequest{Config: config})
 	return fromStatus(ctx, err)
 }
 
@@ -111,6 +118,17 @@ func (s *driverServer) RemoveTarget(
 		return nil, toStatus(ctx, sdk.Unsupported("this driver does not support RemoveTarget"))
 	}
 	return &driverv1.RemoveTargetResponse{}, toStatus(ctx, remover.RemoveTarget(ctx))
+}
+
+// CheckTarget answers driverv1.DriverService.
+func (s *driverServer) CheckTarget(
+	ctx context.Context, req *driverv1.CheckTargetRequest,
+) (*driverv1.CheckTargetResponse, error) {
+	checker, ok := s.impl.(sdk.TargetChecker)
+	if !ok {
+		return nil, toStatus(ctx, sdk.Unsupported("this driver does not support CheckTarget"))
+	}
+	return &driverv1.CheckTargetResponse{}, toStatus(ctx, checker.CheckTarget(ctx, req.GetConfig()))
 }
 
 // Probe answers driverv1.DriverService.

@@ -189,14 +189,47 @@ func (h *Host) describe(ctx context.Context, f file) (*core.Driver, error) {
 }
 
 // ask launches a binary only to read its description.
-func (h *Host) ask(ctx context.Context, f file, img image) (core.Driver, error) {
+func (h *Host) ask(ctx context.Context, f file, img image) (described core.Driver, err error) {
+	err = h.withProcess(ctx, f.kind, img, func(driver sdk.Driver, protocol int) error {
+		desc, err := describe(ctx, driver, f.kind, f.name, h.timing.describe)
+		if err != nil {
+			return err
+		}
+		described, err = Driver(desc, protocol)
+		return err
+	})
+	return described, err
+}
+
+// CheckTarget asks a driver whether it would accept a configuration. One that cannot tell accepts it.
+func (h *Host) CheckTarget(ctx context.Context, target TargetConfig) error {
+	img, err := h.accepted(target.Kind, target.Driver)
+	if err != nil {
+		return err
+	}
+
+	err = h.withProcess(ctx, target.Kind, img, func(driver sdk.Driver, _ int) error {
+		ctx, cancel := context.WithTimeout(ctx, h.timing.describe)
+		defer cancel()
+		return driver.(sdk.TargetChecker).CheckTarget(ctx, target.Config) // every client is one
+	})
+	if sdk.CodeOf(err) == sdk.CodeUnsupported {
+		return nil
+	}
+	return err
+}
+
+// withProcess launches a binary for calls that need no target.
+func (h *Host) withProcess(
+	ctx context.Context, kind core.DriverKind, img image, call func(driver sdk.Driver, protocol int) error,
+) error {
 	root := filepath.Join(h.cfg.StateDir, "describing")
 	if err := os.MkdirAll(root, 0o700); err != nil {
-		return core.Driver{}, err
+		return err
 	}
 	dir, err := newLaunchDir(root)
 	if err != nil {
-		return core.Driver{}, err
+		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // has only the keys and the log of the ended process
 	proc, err := launch.Start(ctx, launch.Options{
@@ -204,7 +237,7 @@ func (h *Host) ask(ctx context.Context, f file, img image) (core.Driver, error) 
 		Env: launch.Environment(h.cfg.Logger.GetLevel()), Timeout: h.timing.handshake, Logger: h.log.Named("plugin"),
 	})
 	if err != nil {
-		return core.Driver{}, err
+		return err
 	}
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -213,13 +246,9 @@ func (h *Host) ask(ctx context.Context, f file, img image) (core.Driver, error) 
 			h.log.Error("ending a process that was only to describe itself", "error", err)
 		}
 	}()
-	driver, err := proc.Driver(sdk.Kind(f.kind))
+	driver, err := proc.Driver(sdk.Kind(kind))
 	if err != nil {
-		return core.Driver{}, err
+		return err
 	}
-	desc, err := describe(ctx, driver, f.kind, f.name, h.timing.describe)
-	if err != nil {
-		return core.Driver{}, err
-	}
-	return Driver(desc, proc.State().Protocol)
+	return call(driver, proc.State().Protocol)
 }

@@ -2,6 +2,7 @@ package docker
 
 import (
 	"context"
+	"encoding/json"
 
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/shell"
@@ -32,6 +33,16 @@ func (d *Driver) Describe(context.Context) (sdk.Description, error) {
 		},
 		Target: targetSchema, Workload: workloadSchema,
 	}, nil
+}
+
+// CheckTarget implements sdk.TargetChecker.
+func (*Driver) CheckTarget(_ context.Context, config json.RawMessage) error {
+	var c targetConfig
+	if err := sdk.Decode(targetSchema, config, &c); err != nil {
+		return err
+	}
+	_, err := c.check()
+	return err
 }
 
 // Configure implements sdk.Driver. It works without the engine, which may start later. A new configuration of the same

@@ -2,6 +2,7 @@ package process
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"os"
 
@@ -36,6 +37,15 @@ func (d *Driver) Describe(context.Context) (sdk.Description, error) {
 		},
 		Target: targetSchema, Workload: workloadSchema,
 	}, nil
+}
+
+// CheckTarget implements sdk.TargetChecker.
+func (*Driver) CheckTarget(_ context.Context, config json.RawMessage) error {
+	var c targetConfig
+	if err := sdk.Decode(targetSchema, config, &c); err != nil {
+		return err
+	}
+	return c.check()
 }
 
 // Configure implements sdk.Driver. A new configuration of the same target applies to later calls.

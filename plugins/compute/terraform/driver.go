@@ -2,6 +2,7 @@ package terraform
 
 import (
 	"context"
+	"encoding/json"
 
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/shell"
@@ -29,6 +30,15 @@ func (d *Driver) Describe(context.Context) (sdk.Description, error) {
 		Capabilities: []sdk.Capability{sdk.CapLogs, sdk.CapArtifacts, sdk.CapSecrets, sdk.CapCheck},
 		Target:       targetSchema, Workload: workloadSchema,
 	}, nil
+}
+
+// CheckTarget implements sdk.TargetChecker.
+func (*Driver) CheckTarget(_ context.Context, config json.RawMessage) error {
+	var c targetConfig
+	if err := sdk.Decode(targetSchema, config, &c); err != nil {
+		return err
+	}
+	return c.check()
 }
 
 // Configure implements sdk.Driver.

@@ -4,6 +4,7 @@ package compute
 
 import (
 	"context"
+	"encoding/json"
 	"io"
 	"slices"
 
@@ -40,6 +41,15 @@ func (d *Driver) Describe(context.Context) (sdk.Description, error) {
 		},
 		Target: targetSchema, Workload: workloadSchema,
 	}, nil
+}
+
+// CheckTarget implements sdk.TargetChecker.
+func (*Driver) CheckTarget(_ context.Context, config json.RawMessage) error {
+	var c targetConfig
+	if err := sdk.Decode(targetSchema, config, &c); err != nil {
+		return err
+	}
+	return c.check()
 }
 
 // Configure implements sdk.Driver. It succeeds while libvirt is down.

@@ -2,6 +2,7 @@ package instar
 
 import (
 	"context"
+	"encoding/json"
 	"sync"
 	"time"
 
@@ -64,6 +65,12 @@ var targetSchema = sdk.Schema{
 		Doc: "Maximum number of series with samples within two hours. Each takes about 4 KiB of memory. Further " +
 			"series are refused.",
 	},
+}
+
+// CheckTarget implements sdk.TargetChecker.
+func (*Driver) CheckTarget(_ context.Context, config json.RawMessage) error {
+	_, err := decodeLimits(config)
+	return err
 }
 
 // Configure implements sdk.Driver.

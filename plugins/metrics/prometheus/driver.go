@@ -2,6 +2,7 @@ package prometheus
 
 import (
 	"context"
+	"encoding/json"
 	"reflect"
 	"sync"
 	"time"
@@ -38,6 +39,12 @@ func (*Driver) Describe(context.Context) (sdk.Description, error) {
 		Name: "prometheus", Version: "0.1.0", Kind: sdk.KindMetrics, Scope: sdk.ScopeCluster, Target: targetSchema,
 		Doc: "Queries a Prometheus server, or a compatible one such as Thanos, Mimir or VictoriaMetrics.",
 	}, nil
+}
+
+// CheckTarget implements sdk.TargetChecker.
+func (*Driver) CheckTarget(_ context.Context, config json.RawMessage) error {
+	_, err := decodeTarget(config)
+	return err
 }
 
 // Configure implements sdk.Driver.

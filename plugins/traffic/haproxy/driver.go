@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"maps"
 	"net"
@@ -72,6 +73,12 @@ func New(options ...Option) *Driver {
 
 // Describe implements sdk.Driver.
 func (d *Driver) Describe(context.Context) (sdk.Description, error) { return describe(), nil }
+
+// CheckTarget implements sdk.TargetChecker.
+func (*Driver) CheckTarget(_ context.Context, config json.RawMessage) error {
+	_, err := decodeTarget(config)
+	return err
+}
 
 // Configure implements sdk.Driver. If HAProxy does not run, the target is unhealthy, and the configuration is accepted.
 func (d *Driver) Configure(ctx context.Context, req sdk.ConfigureRequest) error {

@@ -3,6 +3,7 @@ package proxy
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"maps"
 	"os"
 	"slices"
@@ -104,6 +105,12 @@ func exitProcess() { _ = syscall.Kill(os.Getpid(), syscall.SIGTERM) }
 
 // Describe implements sdk.Driver.
 func (d *Driver) Describe(context.Context) (sdk.Description, error) { return d.describe(), nil }
+
+// CheckTarget implements sdk.TargetChecker.
+func (*Driver) CheckTarget(_ context.Context, config json.RawMessage) error {
+	_, err := decodeTarget(config)
+	return err
+}
 
 // Configure implements sdk.Driver. The first call starts from the state in StateDir.
 func (d *Driver) Configure(_ context.Context, req sdk.ConfigureRequest) error {

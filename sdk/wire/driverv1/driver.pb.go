@@ -754,6 +754,89 @@ func (*RemoveTargetResponse) Descriptor() ([]byte, []int) {
 	return file_instar_driver_v1_driver_proto_rawDescGZIP(), []int{7}
 }
 
+// CheckTargetRequest has a configuration that is not applied.
+type CheckTargetRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As ConfigureRequest.config.
+	Config        []byte `protobuf:"bytes,1,opt,name=config,proto3" json:"config,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckTargetRequest) Reset() {
+	*x = CheckTargetRequest{}
+	mi := &file_instar_driver_v1_driver_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckTargetRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckTargetRequest) ProtoMessage() {}
+
+func (x *CheckTargetRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_instar_driver_v1_driver_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckTargetRequest.ProtoReflect.Descriptor instead.
+func (*CheckTargetRequest) Descriptor() ([]byte, []int) {
+	return file_instar_driver_v1_driver_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *CheckTargetRequest) GetConfig() []byte {
+	if x != nil {
+		return x.Config
+	}
+	return nil
+}
+
+// CheckTargetResponse means that the configuration is valid.
+type CheckTargetResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckTargetResponse) Reset() {
+	*x = CheckTargetResponse{}
+	mi := &file_instar_driver_v1_driver_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckTargetResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckTargetResponse) ProtoMessage() {}
+
+func (x *CheckTargetResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_instar_driver_v1_driver_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckTargetResponse.ProtoReflect.Descriptor instead.
+func (*CheckTargetResponse) Descriptor() ([]byte, []int) {
+	return file_instar_driver_v1_driver_proto_rawDescGZIP(), []int{9}
+}
+
 // ProbeRequest asks for the target's health.
 type ProbeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -763,7 +846,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_instar_driver_v1_driver_proto_msgTypes[8]
+	mi := &file_instar_driver_v1_driver_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -775,7 +858,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_driver_proto_msgTypes[8]
+	mi := &file_instar_driver_v1_driver_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -788,7 +871,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_driver_proto_rawDescGZIP(), []int{8}
+	return file_instar_driver_v1_driver_proto_rawDescGZIP(), []int{10}
 }
 
 // ProbeResponse is the current health of a target.
@@ -808,7 +891,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_instar_driver_v1_driver_proto_msgTypes[9]
+	mi := &file_instar_driver_v1_driver_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -820,7 +903,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_driver_proto_msgTypes[9]
+	mi := &file_instar_driver_v1_driver_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -833,7 +916,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_driver_proto_rawDescGZIP(), []int{9}
+	return file_instar_driver_v1_driver_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ProbeResponse) GetHealthy() bool {
@@ -877,7 +960,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_instar_driver_v1_driver_proto_msgTypes[10]
+	mi := &file_instar_driver_v1_driver_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -889,7 +972,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_driver_proto_msgTypes[10]
+	mi := &file_instar_driver_v1_driver_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -902,7 +985,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_driver_proto_rawDescGZIP(), []int{10}
+	return file_instar_driver_v1_driver_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Resources) GetCpu() int64 {
@@ -959,7 +1042,10 @@ const file_instar_driver_v1_driver_proto_rawDesc = "" +
 	"\x06config\x18\x06 \x01(\fR\x06config\"\x13\n" +
 	"\x11ConfigureResponse\"\x15\n" +
 	"\x13RemoveTargetRequest\"\x16\n" +
-	"\x14RemoveTargetResponse\"\x0e\n" +
+	"\x14RemoveTargetResponse\",\n" +
+	"\x12CheckTargetRequest\x12\x16\n" +
+	"\x06config\x18\x01 \x01(\fR\x06config\"\x15\n" +
+	"\x13CheckTargetResponse\"\x0e\n" +
 	"\fProbeRequest\"\x8a\x02\n" +
 	"\rProbeResponse\x12\x18\n" +
 	"\ahealthy\x18\x01 \x01(\bR\ahealthy\x12\x16\n" +
@@ -991,12 +1077,13 @@ const file_instar_driver_v1_driver_proto_rawDesc = "" +
 	"\x16ERROR_CODE_UNAVAILABLE\x10\x03\x12\x1d\n" +
 	"\x19ERROR_CODE_INVALID_CONFIG\x10\x04\x12\x1a\n" +
 	"\x16ERROR_CODE_UNSUPPORTED\x10\x05\x12\x17\n" +
-	"\x13ERROR_CODE_INTERNAL\x10\x062\xe3\x02\n" +
+	"\x13ERROR_CODE_INTERNAL\x10\x062\xbf\x03\n" +
 	"\rDriverService\x12Q\n" +
 	"\bDescribe\x12!.instar.driver.v1.DescribeRequest\x1a\".instar.driver.v1.DescribeResponse\x12T\n" +
 	"\tConfigure\x12\".instar.driver.v1.ConfigureRequest\x1a#.instar.driver.v1.ConfigureResponse\x12J\n" +
 	"\x05Probe\x12\x1e.instar.driver.v1.ProbeRequest\x1a\x1f.instar.driver.v1.ProbeResponse0\x01\x12]\n" +
-	"\fRemoveTarget\x12%.instar.driver.v1.RemoveTargetRequest\x1a&.instar.driver.v1.RemoveTargetResponseB7Z5github.com/instarhq/instar/sdk/wire/driverv1;driverv1b\x06proto3"
+	"\fRemoveTarget\x12%.instar.driver.v1.RemoveTargetRequest\x1a&.instar.driver.v1.RemoveTargetResponse\x12Z\n" +
+	"\vCheckTarget\x12$.instar.driver.v1.CheckTargetRequest\x1a%.instar.driver.v1.CheckTargetResponseB7Z5github.com/instarhq/instar/sdk/wire/driverv1;driverv1b\x06proto3"
 
 var (
 	file_instar_driver_v1_driver_proto_rawDescOnce sync.Once
@@ -1011,7 +1098,7 @@ func file_instar_driver_v1_driver_proto_rawDescGZIP() []byte {
 }
 
 var file_instar_driver_v1_driver_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_instar_driver_v1_driver_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_instar_driver_v1_driver_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_instar_driver_v1_driver_proto_goTypes = []any{
 	(Kind)(0),                    // 0: instar.driver.v1.Kind
 	(Scope)(0),                   // 1: instar.driver.v1.Scope
@@ -1024,31 +1111,35 @@ var file_instar_driver_v1_driver_proto_goTypes = []any{
 	(*ConfigureResponse)(nil),    // 8: instar.driver.v1.ConfigureResponse
 	(*RemoveTargetRequest)(nil),  // 9: instar.driver.v1.RemoveTargetRequest
 	(*RemoveTargetResponse)(nil), // 10: instar.driver.v1.RemoveTargetResponse
-	(*ProbeRequest)(nil),         // 11: instar.driver.v1.ProbeRequest
-	(*ProbeResponse)(nil),        // 12: instar.driver.v1.ProbeResponse
-	(*Resources)(nil),            // 13: instar.driver.v1.Resources
-	nil,                          // 14: instar.driver.v1.ProbeResponse.AttributesEntry
-	(*durationpb.Duration)(nil),  // 15: google.protobuf.Duration
+	(*CheckTargetRequest)(nil),   // 11: instar.driver.v1.CheckTargetRequest
+	(*CheckTargetResponse)(nil),  // 12: instar.driver.v1.CheckTargetResponse
+	(*ProbeRequest)(nil),         // 13: instar.driver.v1.ProbeRequest
+	(*ProbeResponse)(nil),        // 14: instar.driver.v1.ProbeResponse
+	(*Resources)(nil),            // 15: instar.driver.v1.Resources
+	nil,                          // 16: instar.driver.v1.ProbeResponse.AttributesEntry
+	(*durationpb.Duration)(nil),  // 17: google.protobuf.Duration
 }
 var file_instar_driver_v1_driver_proto_depIdxs = []int32{
 	2,  // 0: instar.driver.v1.ErrorDetail.code:type_name -> instar.driver.v1.ErrorCode
-	15, // 1: instar.driver.v1.ErrorDetail.retry_after:type_name -> google.protobuf.Duration
+	17, // 1: instar.driver.v1.ErrorDetail.retry_after:type_name -> google.protobuf.Duration
 	0,  // 2: instar.driver.v1.DescribeResponse.kind:type_name -> instar.driver.v1.Kind
 	1,  // 3: instar.driver.v1.DescribeResponse.scope:type_name -> instar.driver.v1.Scope
 	6,  // 4: instar.driver.v1.DescribeResponse.target:type_name -> instar.driver.v1.Attribute
 	6,  // 5: instar.driver.v1.DescribeResponse.workload:type_name -> instar.driver.v1.Attribute
-	14, // 6: instar.driver.v1.ProbeResponse.attributes:type_name -> instar.driver.v1.ProbeResponse.AttributesEntry
-	13, // 7: instar.driver.v1.ProbeResponse.capacity:type_name -> instar.driver.v1.Resources
+	16, // 6: instar.driver.v1.ProbeResponse.attributes:type_name -> instar.driver.v1.ProbeResponse.AttributesEntry
+	15, // 7: instar.driver.v1.ProbeResponse.capacity:type_name -> instar.driver.v1.Resources
 	4,  // 8: instar.driver.v1.DriverService.Describe:input_type -> instar.driver.v1.DescribeRequest
 	7,  // 9: instar.driver.v1.DriverService.Configure:input_type -> instar.driver.v1.ConfigureRequest
-	11, // 10: instar.driver.v1.DriverService.Probe:input_type -> instar.driver.v1.ProbeRequest
+	13, // 10: instar.driver.v1.DriverService.Probe:input_type -> instar.driver.v1.ProbeRequest
 	9,  // 11: instar.driver.v1.DriverService.RemoveTarget:input_type -> instar.driver.v1.RemoveTargetRequest
-	5,  // 12: instar.driver.v1.DriverService.Describe:output_type -> instar.driver.v1.DescribeResponse
-	8,  // 13: instar.driver.v1.DriverService.Configure:output_type -> instar.driver.v1.ConfigureResponse
-	12, // 14: instar.driver.v1.DriverService.Probe:output_type -> instar.driver.v1.ProbeResponse
-	10, // 15: instar.driver.v1.DriverService.RemoveTarget:output_type -> instar.driver.v1.RemoveTargetResponse
-	12, // [12:16] is the sub-list for method output_type
-	8,  // [8:12] is the sub-list for method input_type
+	11, // 12: instar.driver.v1.DriverService.CheckTarget:input_type -> instar.driver.v1.CheckTargetRequest
+	5,  // 13: instar.driver.v1.DriverService.Describe:output_type -> instar.driver.v1.DescribeResponse
+	8,  // 14: instar.driver.v1.DriverService.Configure:output_type -> instar.driver.v1.ConfigureResponse
+	14, // 15: instar.driver.v1.DriverService.Probe:output_type -> instar.driver.v1.ProbeResponse
+	10, // 16: instar.driver.v1.DriverService.RemoveTarget:output_type -> instar.driver.v1.RemoveTargetResponse
+	12, // 17: instar.driver.v1.DriverService.CheckTarget:output_type -> instar.driver.v1.CheckTargetResponse
+	13, // [13:18] is the sub-list for method output_type
+	8,  // [8:13] is the sub-list for method input_type
 	8,  // [8:8] is the sub-list for extension type_name
 	8,  // [8:8] is the sub-list for extension extendee
 	0,  // [0:8] is the sub-list for field type_name
@@ -1065,7 +1156,7 @@ func file_instar_driver_v1_driver_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_instar_driver_v1_driver_proto_rawDesc), len(file_instar_driver_v1_driver_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   12,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

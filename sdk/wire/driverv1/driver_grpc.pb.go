@@ -34,6 +34,7 @@ const (
 	DriverService_Configure_FullMethodName    = "/instar.driver.v1.DriverService/Configure"
 	DriverService_Probe_FullMethodName        = "/instar.driver.v1.DriverService/Probe"
 	DriverService_RemoveTarget_FullMethodName = "/instar.driver.v1.DriverService/RemoveTarget"
+	DriverService_CheckTarget_FullMethodName  = "/instar.driver.v1.DriverService/CheckTarget"
 )
 
 // DriverServiceClient is the client API for DriverService service.
@@ -58,6 +59,11 @@ type DriverServiceClient interface {
 	// Probe reports the target's health immediately and then at every change, until the call is cancelled or the driver
 	// ends.
 	//
+	// A healthy target of SCOPE_CLUSTER should have the attribute "identity": a short text without secrets that is equal
+	// on two nodes exactly if they reach the same instances or routes. Its lease moves only between such nodes. Without
+	// it, the daemon compares their configurations, except for sensitive attributes. "identity.former" is an earlier
+	// identity of which the target still reaches everything.
+	//
 	// Errors: CONFLICT before Configure. An unhealthy target is an answer, not an error.
 	Probe(ctx context.Context, in *ProbeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ProbeResponse], error)
 	// RemoveTarget is called when the target was removed from the node's configuration. The driver removes what it has
@@ -68,6 +74,11 @@ type DriverServiceClient interface {
 	//
 	// Errors: UNSUPPORTED without the capability.
 	RemoveTarget(ctx context.Context, in *RemoveTargetRequest, opts ...grpc.CallOption) (*RemoveTargetResponse, error)
+	// CheckTarget refuses a configuration that Configure would refuse, for `instard validate`. It works without
+	// Configure, changes nothing, and does not call the backend. It is optional, and needs no capability. Limit: 30 s.
+	//
+	// Errors: INVALID_CONFIG at the attribute; UNSUPPORTED, or gRPC's UNIMPLEMENTED, if only the schema can be checked.
+	CheckTarget(ctx context.Context, in *CheckTargetRequest, opts ...grpc.CallOption) (*CheckTargetResponse, error)
 }
 
 type driverServiceClient struct {
@@ -127,6 +138,16 @@ func (c *driverServiceClient) RemoveTarget(ctx context.Context, in *RemoveTarget
 	return out, nil
 }
 
+func (c *driverServiceClient) CheckTarget(ctx context.Context, in *CheckTargetRequest, opts ...grpc.CallOption) (*CheckTargetResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckTargetResponse)
+	err := c.cc.Invoke(ctx, DriverService_CheckTarget_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // DriverServiceServer is the server API for DriverService service.
 // All implementations must embed UnimplementedDriverServiceServer
 // for forward compatibility.
@@ -149,6 +170,11 @@ type DriverServiceServer interface {
 	// Probe reports the target's health immediately and then at every change, until the call is cancelled or the driver
 	// ends.
 	//
+	// A healthy target of SCOPE_CLUSTER should have the attribute "identity": a short text without secrets that is equal
+	// on two nodes exactly if they reach the same instances or routes. Its lease moves only between such nodes. Without
+	// it, the daemon compares their configurations, except for sensitive attributes. "identity.former" is an earlier
+	// identity of which the target still reaches everything.
+	//
 	// Errors: CONFLICT before Configure. An unhealthy target is an answer, not an error.
 	Probe(*ProbeRequest, grpc.ServerStreamingServer[ProbeResponse]) error
 	// RemoveTarget is called when the target was removed from the node's configuration. The driver removes what it has
@@ -159,6 +185,11 @@ type DriverServiceServer interface {
 	//
 	// Errors: UNSUPPORTED without the capability.
 	RemoveTarget(context.Context, *RemoveTargetRequest) (*RemoveTargetResponse, error)
+	// CheckTarget refuses a configuration that Configure would refuse, for `instard validate`. It works without
+	// Configure, changes nothing, and does not call the backend. It is optional, and needs no capability. Limit: 30 s.
+	//
+	// Errors: INVALID_CONFIG at the attribute; UNSUPPORTED, or gRPC's UNIMPLEMENTED, if only the schema can be checked.
+	CheckTarget(context.Context, *CheckTargetRequest) (*CheckTargetResponse, error)
 	mustEmbedUnimplementedDriverServiceServer()
 }
 
@@ -180,6 +211,9 @@ func (UnimplementedDriverServiceServer) Probe(*ProbeRequest, grpc.ServerStreamin
 }
 func (UnimplementedDriverServiceServer) RemoveTarget(context.Context, *RemoveTargetRequest) (*RemoveTargetResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveTarget not implemented")
+}
+func (UnimplementedDriverServiceServer) CheckTarget(context.Context, *CheckTargetRequest) (*CheckTargetResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckTarget not implemented")
 }
 func (UnimplementedDriverServiceServer) mustEmbedUnimplementedDriverServiceServer() {}
 func (UnimplementedDriverServiceServer) testEmbeddedByValue()                       {}
@@ -267,6 +301,24 @@ func _DriverService_RemoveTarget_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _DriverService_CheckTarget_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckTargetRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DriverServiceServer).CheckTarget(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: DriverService_CheckTarget_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DriverServiceServer).CheckTarget(ctx, req.(*CheckTargetRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // DriverService_ServiceDesc is the grpc.ServiceDesc for DriverService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -285,6 +337,10 @@ var DriverService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RemoveTarget",
 			Handler:    _DriverService_RemoveTarget_Handler,
+		},
+		{
+			MethodName: "CheckTarget",
+			Handler:    _DriverService_CheckTarget_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{
