@@ -282,17 +282,25 @@ func (n *Node) replicaStep(replica *core.VolumeReplica, m *core.VolumeMove) volu
 // syncMoves starts the steps of the moves to this node, and of the failovers for which it has a copy.
 func (n *Node) syncMoves(ctx context.Context, view *state.View, dir volumedir.Dir) {
 	for _, m := range state.VolumeMoves.All(view) {
-		if m.Failover == nil && m.To != n.Name {
-			continue
-		}
-		replica, hasCopy := state.ReplicaForMove(view, &m)
-		if m.Failover != nil {
-			replica, hasCopy = state.VolumeReplicas.Get(view, core.VolumeReplicaID(m.Service, n.Name))
-		}
-		step := n.moveStep(dir, &m)
-		if hasCopy {
-			step = n.replicaStep(&replica, &m)
-		}
-		n.startStep(ctx, m.Service, m.Name, m.State, step)
+		n.startStep(ctx, m.Service, m.Name, m.State, func(view *state.View) volumeStep {
+			return n.findMoveStep(view, dir, m.Service)
+		})
 	}
+}
+
+// findMoveStep returns the work of this node for the move or failover of a service; nil: none.
+func (n *Node) findMoveStep(view *state.View, dir volumedir.Dir, service string) volumeStep {
+	m, _ := state.VolumeMoves.Get(view, service)
+	if m.Failover == nil && m.To != n.Name {
+		return nil
+	}
+
+	replica, hasCopy := state.ReplicaForMove(view, &m)
+	if m.Failover != nil {
+		replica, hasCopy = state.VolumeReplicas.Get(view, core.VolumeReplicaID(m.Service, n.Name))
+	}
+	if hasCopy {
+		return n.replicaStep(&replica, &m)
+	}
+	return n.moveStep(dir, &m)
 }

@@ -27,10 +27,16 @@ func (n *Node) syncVolumeJobs(ctx context.Context) {
 
 	n.runner.CancelObsolete()
 	for _, s := range state.VolumeSnapshots.By(view, state.ByNode, n.Name) {
-		n.startStep(ctx, s.Service, s.Name, s.State, n.volumeSnapshotStep(dir, &s))
+		n.startStep(ctx, s.Service, s.Name, s.State, func(view *state.View) volumeStep {
+			current, _ := state.VolumeSnapshots.Get(view, s.ID())
+			return n.volumeSnapshotStep(dir, &current)
+		})
 	}
 	for _, r := range state.VolumeRestores.By(view, state.ByNode, n.Name) {
-		n.startStep(ctx, r.Service, r.Name, r.State, n.restoreStep(dir, &r))
+		n.startStep(ctx, r.Service, r.Name, r.State, func(view *state.View) volumeStep {
+			current, _ := state.VolumeRestores.Get(view, r.Service)
+			return n.restoreStep(dir, &current)
+		})
 	}
 	if n.Copier == nil {
 		return
@@ -50,15 +56,23 @@ func isReported(wanted core.VolumeState, status *core.VolumeStatus) bool {
 	return wanted != core.VolumeRemoving // saved, restored or failed
 }
 
-// startStep starts the current step of a snapshot, restore or move, unless it is running or done. do may be nil.
-func (n *Node) startStep(ctx context.Context, service, name string, wanted core.VolumeState, do volumeStep) {
-	if do == nil {
+// startStep starts the current step of a snapshot, restore or move, unless it is running or done. find returns the work
+// that a view asks of this node; nil: none.
+func (n *Node) startStep(
+	ctx context.Context, service, name string, wanted core.VolumeState, find func(*state.View) volumeStep,
+) {
+	if find(n.View()) == nil {
 		return
 	}
 
 	id := core.VolumeStatusID(n.Name, service, name)
 	isWanted := func(r state.Reader) bool { return wantsVolumeJob(r, id, service, name, wanted) }
-	n.runner.Start(ctx, id, isWanted, func(ctx context.Context) jobs.Report {
+	n.runner.Start(ctx, id, isWanted, func(ctx context.Context, view *state.View) jobs.Report {
+		do := find(view)
+		if do == nil {
+			return nil
+		}
+
 		status, err := do(ctx)
 		status.Format, status.Node, status.Service, status.Job = core.Format, n.Name, service, name
 		if err != nil && ctx.Err() == nil {

@@ -4,6 +4,7 @@
 package backups
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"sync"
@@ -70,8 +71,11 @@ func (w *Worker) run(ctx context.Context, view func() *state.View) error {
 
 	for {
 		for id, t := range state.BackupTransfers.By(view(), state.ByNode, w.Node) {
-			isWanted := func(r state.Reader) bool { return isRequested(r, id) }
-			runner.Start(ctx, id, isWanted, func(ctx context.Context) jobs.Report { return w.transfer(ctx, &t) })
+			isWanted := func(r state.Reader) bool { return isRequested(r, &t) }
+			runner.Start(ctx, id, isWanted, func(ctx context.Context, view *state.View) jobs.Report {
+				current, _ := state.BackupTransfers.Get(view, id)
+				return w.transfer(ctx, &current)
+			})
 		}
 		if runner.CancelObsolete() == 0 {
 			w.removeFetched(ctx, view)
@@ -87,35 +91,54 @@ func (w *Worker) run(ctx context.Context, view func() *state.View) error {
 	}
 }
 
-// isRequested reports whether a transfer waits for the result of its node.
-func isRequested(r state.Reader, id string) bool {
-	t, _ := state.BackupTransfers.Get(r, id)
-	status, _ := state.BackupStatuses.Get(r, id)
-	return (t.State == core.TransferSending || t.State == core.TransferFetching) && !status.IsFinal()
+// step is the work of a node for one state of a transfer. It completes the status, whose Result is the part so far.
+type step func(w *Worker, ctx context.Context, t *core.BackupTransfer, status *core.BackupStatus) error
+
+// stepOf returns the work for the state of a transfer; nil: the node has none.
+func stepOf(t *core.BackupTransfer) step {
+	switch t.State {
+	case core.TransferSending:
+		return withRepository((*Worker).send)
+	case core.TransferFetching:
+		return withRepository((*Worker).fetch)
+	}
+	return nil
+}
+
+// withRepository returns a step that first opens the repository.
+func withRepository(
+	do func(*Worker, context.Context, *restic.Repository, *core.BackupTransfer, *core.BackupPart) error,
+) step {
+	return func(w *Worker, ctx context.Context, t *core.BackupTransfer, status *core.BackupStatus) error {
+		var repository *restic.Repository
+		var failure error
+		err := jobs.Persist(ctx, func(ctx context.Context) error {
+			repository, _, failure = w.Open(ctx)
+			if core.Retryable(failure) {
+				return failure
+			}
+			return nil
+		})
+		if err != nil || failure != nil {
+			return cmp.Or(err, failure)
+		}
+		return do(w, ctx, repository, t, status.Result)
+	}
+}
+
+// isRequested reports whether a transfer is still in the same state, and waits for the result of its node.
+func isRequested(r state.Reader, t *core.BackupTransfer) bool {
+	current, _ := state.BackupTransfers.Get(r, t.ID())
+	status, _ := state.BackupStatuses.Get(r, t.ID())
+	return current.State == t.State && stepOf(&current) != nil && !status.IsFinal()
 }
 
 func (w *Worker) transfer(ctx context.Context, t *core.BackupTransfer) jobs.Report {
-	var repository *restic.Repository
-	var failure error
-	err := jobs.Persist(ctx, func(ctx context.Context) error {
-		repository, _, failure = w.Open(ctx)
-		if core.Retryable(failure) {
-			return failure
-		}
-		return nil
-	})
-	part := t.BackupPart
-	switch {
-	case err != nil, failure != nil:
-	case t.State == core.TransferSending:
-		failure = w.send(ctx, repository, t, &part)
-	default:
-		failure = w.fetch(ctx, repository, t, &part)
+	status := core.BackupStatus{Result: new(t.BackupPart)}
+	if err := stepOf(t)(w, ctx, t, &status); err != nil {
+		status = core.BackupStatus{Failure: "node " + w.Node + ": " + Describe(err)}
 	}
-	status := core.BackupStatus{Result: &part}
-	if failure != nil {
-		status = core.BackupStatus{Failure: "node " + w.Node + ": " + Describe(failure)}
-	}
+
 	status.Format = core.Format
 	return func(tx *state.Tx) { state.BackupStatuses.Put(tx, t.ID(), status) }
 }
@@ -135,7 +158,7 @@ func (w *Worker) meta() core.Meta {
 func (w *Worker) report(ctx context.Context, t *core.BackupTransfer, status core.BackupStatus) error {
 	status.Format = core.Format
 	_, err := w.State.Update(ctx, w.meta(), func(tx *state.Tx) error {
-		if isRequested(tx, t.ID()) {
+		if isRequested(tx, t) {
 			state.BackupStatuses.Put(tx, t.ID(), status)
 		}
 		return nil

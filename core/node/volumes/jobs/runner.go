@@ -23,6 +23,10 @@ var errObsolete = errors.New("the step is not requested any more")
 // Report writes the result of a job; nil: there is none.
 type Report func(*state.Tx)
 
+// Work does a job. It must read its object from the view, in which the job is wanted: the view of the caller of Start
+// may be older.
+type Work func(context.Context, *state.View) Report
+
 // Runner runs each job once at a time. All exported fields are required.
 type Runner struct {
 	State   *state.State
@@ -43,9 +47,7 @@ type job struct {
 }
 
 // Start runs a job, unless one with its id runs. isWanted reports whether the store requests it and lacks its result.
-func (r *Runner) Start(
-	ctx context.Context, id string, isWanted func(state.Reader) bool, do func(context.Context) Report,
-) {
+func (r *Runner) Start(ctx context.Context, id string, isWanted func(state.Reader) bool, do Work) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if _, runs := r.running[id]; runs || !isWanted(r.View()) {
@@ -70,9 +72,7 @@ func (r *Runner) Start(
 	})
 }
 
-func (r *Runner) run(
-	ctx context.Context, id string, isWanted func(state.Reader) bool, do func(context.Context) Report,
-) {
+func (r *Runner) run(ctx context.Context, id string, isWanted func(state.Reader) bool, do Work) {
 	// A job that was done before a restart must not run again, because an instance may use the data now.
 	err := Persist(ctx, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, currentTimeout)
@@ -83,11 +83,12 @@ func (r *Runner) run(
 		}
 		return err
 	})
-	if err != nil || !isWanted(r.View()) {
+	view := r.View()
+	if err != nil || !isWanted(view) {
 		return
 	}
 
-	report := do(ctx)
+	report := do(ctx, view)
 	_ = Persist(ctx, func(ctx context.Context) error { // only ctx ends it
 		_, err := r.State.Update(ctx, r.Meta, func(tx *state.Tx) error {
 			if report != nil && isWanted(tx) {
