@@ -65,16 +65,16 @@ func (t *Target) Violation(constraints []core.Constraint) string {
 // exclusion returns the reason why a target must not get instances of the request, even if it has room; empty if it
 // may.
 func (r *Request) exclusion(t *Target) (one, several string) {
+	for i := range r.Constraints { // first, because it would not help to bring the volumes to such a node
+		one, several = violation(&r.Constraints[i], t)
+		if one != "" {
+			return one, several
+		}
+	}
 	for _, v := range r.Volumes {
 		if v.Node != t.Node {
 			return "lacks the volume " + v.Name + ", which is on " + v.Node, "lack the volume " + v.Name +
 				", which is on " + v.Node
-		}
-	}
-	for i := range r.Constraints {
-		one, several = violation(&r.Constraints[i], t)
-		if one != "" {
-			return one, several
 		}
 	}
 	if t.Closed != "" && (len(r.Volumes) == 0 || !r.Volumes[0].DespiteDrain) { // all volumes are on this node

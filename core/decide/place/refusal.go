@@ -3,6 +3,7 @@ package place
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -38,6 +39,14 @@ func explainRefusal(req *Request, placed int, candidates []*candidate, targets [
 		causes = append(causes, fmt.Sprintf("of %s %s", english.Count(nodes, "node"), excluded))
 	}
 	return fmt.Sprintf("wanted %d, room for %d: %s", req.Count, placed, strings.Join(causes, "; "))
+}
+
+// amounts matches the figures in a refusal that change with each instance that is placed.
+var amounts = regexp.MustCompile(`^wanted \d+, room for \d+|\w+ of \w+ free`)
+
+// HasSameCauses reports whether two refusals differ at most in how much room there is.
+func HasSameCauses(a, b string) bool {
+	return amounts.ReplaceAllString(a, "") == amounts.ReplaceAllString(b, "")
 }
 
 // countExclusions counts the nodes that must not get instances, by reason: "2 lack rack=a, 1 is draining". A node

@@ -1,9 +1,11 @@
 package services
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/place"
 	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
@@ -81,7 +83,7 @@ func (p *placement) endWarm(tx *state.Tx, service string) {
 }
 
 // storeUnplaced stores in the service how many of its instances have no place, for status, events, metrics and alerts
-// on all nodes. It writes only if the number changes: the details change with every other service.
+// on all nodes. It writes only if the number or a cause changes: the free room changes with every other service.
 func (p *placement) storeUnplaced(tx *state.Tx, view *rollout.View, d *rollout.Decision) {
 	service, exists := state.Services.Get(tx, view.Service.Name)
 	if !exists {
@@ -90,11 +92,9 @@ func (p *placement) storeUnplaced(tx *state.Tx, view *rollout.View, d *rollout.D
 	if p.unplaced > 0 && state.InterruptedAt(tx, service.Name) != "" {
 		p.unplaced = 0 // it waits for its node, not for room; so its routes hold requests
 	}
-	before := 0
-	if service.Unplaced != nil {
-		before = service.Unplaced.Instances
-	}
-	if p.unplaced == before || p.unplaced == 0 && len(d.Create) == 0 && isBackingOff(view, p.writer.Now) {
+	before := cmp.Or(service.Unplaced, &core.Unplaced{})
+	isKnown := p.unplaced == before.Instances && (p.unplaced == 0 || place.HasSameCauses(before.Reason, p.noRoom))
+	if isKnown || p.unplaced == 0 && len(d.Create) == 0 && isBackingOff(view, p.writer.Now) {
 		return
 	}
 	if p.unplaced == 0 {
