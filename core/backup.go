@@ -34,8 +34,11 @@ type BackupRepository struct {
 	// RestoredFrom is the backup that has the restored state, while Paused; empty: a snapshot file has it.
 	RestoredFrom string `json:"restored_from,omitempty"`
 	// RestoredSources has the time of each volume with a source in RestoredFrom, by VolumeID. Since level 11.
+	// The time is zero if that backup has failed to save it.
 	RestoredSources map[string]time.Time `json:"restored_sources,omitempty"`
 	Complete        time.Time            `json:"complete,omitzero"` // when the newest complete backup began
+	// RestoredDown are the services that were failing when the restored state was saved, while Paused. Since level 12.
+	RestoredDown []string `json:"restored_down,omitempty"`
 	// Saved has the time of the newest backup of each volume that instar manages, by VolumeID.
 	Saved map[string]time.Time `json:"saved,omitempty"`
 	// Failing has the actions whose latest job has failed, except restores.
@@ -176,7 +179,7 @@ type BackupPart struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// IsManaged reports whether the part has volumes that instar manages. Only those are restored into the cluster.
+// IsManaged reports whether the part has volumes that instar manages.
 func (p *BackupPart) IsManaged() bool { return p.Service != "" && p.Source == "" }
 
 // Contents names what the part has, as in BackupGap.What.

@@ -60,6 +60,9 @@ type BackupTransfer struct {
 	IfMissing bool   `json:"if_missing,omitempty"` // volumes whose data is on the node stay as they are
 	// Replaces says why its snapshot replaces the instance of the service; empty: that stays.
 	Replaces string `json:"replaces,omitempty"`
+	// IfEmpty: a source that has files stays as it is. Note is that of the node's last report. Since level 12.
+	IfEmpty bool   `json:"if_empty,omitempty"`
+	Note    string `json:"note,omitempty"`
 }
 
 // Name identifies the transfer on its node.
@@ -71,7 +74,8 @@ func (t *BackupTransfer) ID() string { return t.Node + "/" + t.Name() }
 // TransferState is the state of a BackupTransfer.
 type TransferState string
 
-// The states of a transfer. Its node works in TransferSending and TransferFetching.
+// The states of a transfer. Its node works in TransferSending and TransferFetching, and for a source in
+// TransferRestoring.
 const (
 	TransferWaiting   TransferState = "waiting"
 	TransferSaving    TransferState = "saving" // the snapshot of the volumes is taken
@@ -93,6 +97,8 @@ type BackupStatus struct {
 	Total   int64       `json:"total,omitempty"`
 	Result  *BackupPart `json:"result,omitempty"` // without a Snapshot if there was nothing to transfer
 	Failure string      `json:"failure,omitempty"`
+	// Note says what has become of the files that a restored source had. Since level 12.
+	Note string `json:"note,omitempty"`
 }
 
 // IsFinal reports whether the node has ended its work.
@@ -114,4 +120,22 @@ type BackupRestoreRequest struct {
 	Plan      bool   `json:"plan,omitempty" doc:"Only return what would be restored"`
 
 	AcceptOlder bool `json:"accept_older,omitempty" doc:"Restore although a failover would bring back newer data"`
+
+	Volume          string `json:"volume,omitempty" doc:"Restore only this volume. With if_missing, a source is restored only if it is named here"`
+	KeepDirectories bool   `json:"keep_directories,omitempty" doc:"Use a source that has files as it is"`
+}
+
+// RestoredServices says how far the services of a restored cluster have come back.
+type RestoredServices struct {
+	Items []RestoredService `json:"items"`
+}
+
+// RestoredService is a service that served when the restored backup was made.
+type RestoredService struct {
+	Service  string   `json:"service"`
+	Revision int      `json:"revision"`
+	Lacks    []string `json:"lacks,omitempty" doc:"What it needs, and the node that answers does not have"`
+	Problem  string   `json:"problem,omitempty" doc:"Why it does not serve at its routes; empty: it does"`
+	Stuck    bool     `json:"stuck,omitempty" doc:"Waiting will not solve the problem"`
+	Deadline Duration `json:"deadline" doc:"How long its start may take"`
 }

@@ -24,7 +24,7 @@ func (s *Service) Loop() loop.Loop {
 		Watches: []core.Kind{core.KindBackupRepository, core.KindBackupJob},
 		Writes: []core.Kind{
 			core.KindBackupRepository, core.KindBackupJob, core.KindBackupTransfer, core.KindBackupStatus,
-			core.KindVolume, core.KindVolumeSnapshot, core.KindVolumeRestore,
+			core.KindVolume, core.KindVolumeSnapshot, core.KindVolumeRestore, core.KindInstance, core.KindService,
 		},
 		Every: time.Minute,
 		Start: func(term *loop.Term) loop.Reconciler { return &runner{Service: s, term: term} },
