@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -19,22 +20,45 @@ const rootInode = 256
 
 // IsUsable reports whether a directory is on btrfs, and this process has the program and the rights for it.
 func IsUsable(dir string) bool {
-	if os.Geteuid() != 0 || !isOnBtrfs(dir) {
+	if os.Geteuid() != 0 || !Has(dir) {
 		return false
 	}
 	_, err := exec.LookPath("btrfs")
 	return err == nil
 }
 
-func isOnBtrfs(dir string) bool {
+// Has reports whether a path is on btrfs.
+func Has(dir string) bool {
 	var system unix.Statfs_t
 	return unix.Statfs(dir, &system) == nil && system.Type == unix.BTRFS_SUPER_MAGIC
+}
+
+// HasFile reports whether an open file is on btrfs.
+func HasFile(f *os.File) bool {
+	var system unix.Statfs_t
+	return unix.Fstatfs(int(f.Fd()), &system) == nil && system.Type == unix.BTRFS_SUPER_MAGIC
 }
 
 // IsSubvolume reports whether a path is the top of a subvolume or of a snapshot. It follows no link at its end.
 func IsSubvolume(path string) bool {
 	var stat unix.Stat_t
-	return unix.Lstat(path, &stat) == nil && stat.Ino == rootInode && isOnBtrfs(path)
+	return unix.Lstat(path, &stat) == nil && stat.Ino == rootInode && Has(path)
+}
+
+// MayHaveSubvolumes reports whether a subvolume has others inside it, or that cannot be read.
+func MayHaveSubvolumes(path string) bool {
+	dir, err := os.Open(path)
+	if err != nil {
+		return true
+	}
+	defer func() { _ = dir.Close() }() // only read
+
+	var found struct { // btrfs_ioctl_get_subvol_rootref_args
+		_     [511]uint64
+		count uint8
+	}
+	_, _, errno := unix.Syscall(unix.SYS_IOCTL, dir.Fd(), getRootRefs, uintptr(unsafe.Pointer(&found)))
+	return errno != 0 || found.count > 0
 }
 
 // Create creates an empty subvolume.
@@ -55,6 +79,12 @@ func Clone(ctx context.Context, from, to string) error {
 // Delete deletes a subvolume, even a read-only one.
 func Delete(ctx context.Context, path string) error {
 	return run(ctx, nil, nil, "subvolume", "delete", path)
+}
+
+// Reclaim begins to free the space of deleted subvolumes, and counts what is freed so far. By itself, btrfs does that
+// only every 30 seconds.
+func Reclaim(ctx context.Context, dir string) error {
+	return run(ctx, nil, nil, "filesystem", "sync", dir)
 }
 
 // Send writes a read-only snapshot as a stream. With a parent, which the receiver must have, it writes only the

@@ -42,6 +42,10 @@ var ErrNoLayout = errors.New("the file has no usable extents of btrfs")
 // From linux/btrfs.h and linux/btrfs_tree.h.
 const (
 	treeSearchV2 = 0xc0709411
+	getRootRefs  = 0xd000943d
+
+	lastInode  = 1<<64 - 256
+	inodeFlags = 64 // their offset in the item
 
 	inodeItem  = 1
 	extentItem = 108
@@ -55,15 +59,15 @@ const (
 
 // search is btrfs_ioctl_search_args_v2.
 type search struct {
-	_                    uint64 // the tree: that of the file
-	minInode, maxInode   uint64
-	minOffset, maxOffset uint64
-	_, maxGeneration     uint64
-	minType, maxType     uint32
-	count                uint32
-	_                    [9]uint32
-	size                 uint64
-	buffer               [64 << 10]byte
+	_                            uint64 // the tree: that of the file
+	minInode, maxInode           uint64
+	minOffset, maxOffset         uint64
+	minGeneration, maxGeneration uint64
+	minType, maxType             uint32
+	count                        uint32
+	_                            [9]uint32
+	size                         uint64
+	buffer                       [64 << 10]byte
 }
 
 // ReadLayout returns the layout of a file. It needs root, and can miss writes since the last sync of the file system.
@@ -78,26 +82,51 @@ func ReadLayout(f *os.File) (*Layout, error) {
 	}
 
 	layout := &Layout{System: system.Fsid, Size: stat.Size}
-	s := &search{
-		minInode: stat.Ino, maxInode: stat.Ino, maxType: extentItem, maxOffset: math.MaxUint64, maxGeneration: math.MaxUint64,
+	s, isUsable := &search{minInode: stat.Ino, maxInode: stat.Ino, maxType: extentItem}, true
+	err := s.forEach(f, func(found item) bool {
+		isUsable = layout.add(found.kind, int64(found.offset), found.data)
+		return isUsable
+	})
+	if err != nil {
+		return nil, err
 	}
+	if !isUsable {
+		return nil, ErrNoLayout
+	}
+	return layout, nil
+}
+
+// item is a result of a search.
+type item struct {
+	generation, inode, offset uint64
+	kind                      uint32
+	data                      []byte
+}
+
+// forEach searches the tree of a file's subvolume, until use returns false.
+func (s *search) forEach(f *os.File, use func(item) bool) error {
+	s.maxOffset, s.maxGeneration = math.MaxUint64, math.MaxUint64
 	for {
 		s.count, s.size = math.MaxUint32, uint64(len(s.buffer))
 		if _, _, errno := unix.Syscall(unix.SYS_IOCTL, f.Fd(), treeSearchV2, uintptr(unsafe.Pointer(s))); errno != 0 {
-			return nil, os.NewSyscallError("search the tree of btrfs", errno)
+			return os.NewSyscallError("search the tree of btrfs", errno)
 		}
 		if s.count == 0 {
-			return layout, nil
+			return nil
 		}
 
 		// Each item follows a btrfs_ioctl_search_header.
 		rest, order := s.buffer[:], binary.NativeEndian
 		for range s.count {
-			offset, kind, end := order.Uint64(rest[16:]), order.Uint32(rest[24:]), 32+order.Uint32(rest[28:])
-			if !layout.add(kind, int64(offset), rest[32:end]) {
-				return nil, ErrNoLayout
+			end := 32 + order.Uint32(rest[28:])
+			found := item{
+				generation: order.Uint64(rest), inode: order.Uint64(rest[8:]), offset: order.Uint64(rest[16:]),
+				kind: order.Uint32(rest[24:]), data: rest[32:end],
 			}
-			s.minType, s.minOffset, rest = kind, offset+1, rest[end:]
+			if !use(found) {
+				return nil
+			}
+			s.minInode, s.minType, s.minOffset, rest = found.inode, found.kind, found.offset+1, rest[end:]
 		}
 	}
 }
@@ -106,7 +135,7 @@ func ReadLayout(f *os.File) (*Layout, error) {
 func (l *Layout) add(kind uint32, begin int64, item []byte) bool {
 	field := func(at int) uint64 { return binary.LittleEndian.Uint64(item[at:]) }
 	if kind == inodeItem {
-		return field(64)&(noChecksums|noCopyOnWrite) == 0
+		return field(inodeFlags)&(noChecksums|noCopyOnWrite) == 0
 	}
 	if kind != extentItem {
 		return true
@@ -167,7 +196,7 @@ const cloneStep = 32 << 20
 // CloneFile returns a file without a name in dir that shares the blocks of f, and its layout. Unlike that of a file in
 // use, it is sure to describe what is read. The clone need not have one instant of f.
 func CloneFile(f *os.File, size int64, dir string) (*os.File, *Layout, error) {
-	if os.Geteuid() != 0 || !isOnBtrfs(dir) {
+	if os.Geteuid() != 0 || !Has(dir) {
 		return nil, nil, ErrNoLayout
 	}
 	clone, err := os.OpenFile(dir, os.O_RDWR|unix.O_TMPFILE, 0o600)

@@ -45,6 +45,10 @@ type blockRequest struct {
 	WantsLayouts bool
 }
 
+// holeSums stands for the sums of a window that is a hole. It is too short to match a block, which a source of any
+// release understands.
+var holeSums = []byte{0}
+
 // blockAnswer names up to a window of blocks that differ, or ends a file. Their data follows it, because gob would
 // allocate and copy that twice.
 type blockAnswer struct {
@@ -126,15 +130,16 @@ func (p *puller) copyBlocks(ctx context.Context, files []string) (missed []strin
 }
 
 // openFile opens a regular file of the target, and follows no link.
-func (p *puller) openFile(name string) (*os.File, error) {
-	path, err := volumedir.Below(p.target.Name(), name)
-	if err != nil {
-		return nil, err
-	}
-	if info, err := os.Lstat(path); err != nil || !info.Mode().IsRegular() {
-		return nil, errors.Join(err, fmt.Errorf("%s is not a regular file", name))
-	}
-	return os.OpenFile(path, os.O_RDWR, 0)
+func (p *puller) openFile(name string) (f *os.File, err error) {
+	err = volumedir.Below(p.target.Name(), name, func(path string) error {
+		info, err := os.Lstat(path)
+		if err != nil || !info.Mode().IsRegular() {
+			return errors.Join(err, fmt.Errorf("%s is not a regular file", name))
+		}
+		f, err = os.OpenFile(path, os.O_RDWR, 0)
+		return err
+	})
+	return f, err
 }
 
 func (p *puller) sendSums(conn io.Writer, asked *blockRequest) error {
@@ -171,15 +176,20 @@ func (p *puller) sendFileSums(out *gob.Encoder, s *summer, name string) error {
 		return err
 	}
 
-	for content := io.LimitReader(f, info.Size()); ; { // the answers may make it longer
-		_, sums, err := s.next(content)
-		if err != nil {
-			return err
+	size, holes := info.Size(), holeFinder{file: f} // the answers may make it longer
+	for at := int64(0); at < size; at += windowSize {
+		sums := holeSums
+		if !holes.hasWindow(at) {
+			_, sums, err = s.next(io.NewSectionReader(f, at, size-at))
+			if err != nil {
+				return err
+			}
 		}
 		if err := out.Encode(sums); err != nil || len(sums) == 0 {
 			return err
 		}
 	}
+	return out.Encode([]byte{})
 }
 
 var errMissed = errors.New("the source cannot open the file")
@@ -241,7 +251,7 @@ func (e *fileEnd) apply(f *os.File) error {
 	// A copy ahead must be usable if its source is lost. The last pass sets all metadata, and reports failures.
 	_ = f.Chown(int(e.User), int(e.Group))
 	_ = f.Chmod(e.Mode.Perm())
-	return os.Chtimes(f.Name(), time.Time{}, e.Modified)
+	return os.Chtimes(fmt.Sprint("/proc/self/fd/", f.Fd()), time.Time{}, e.Modified) // its path may be too long
 }
 
 // answerReader reads the answers of a blockSender.

@@ -43,11 +43,13 @@ func PullJournal(ctx context.Context, dial func(context.Context) (net.Conn, erro
 	}
 
 	err = volumedir.ApplyChanges(p.target.Name(), got.Changes, func(files []string) error {
-		missed, err := p.copyBlocks(ctx, files)
-		if len(missed) > 0 {
-			return fmt.Errorf("%s: %w", missed[0], errMissed)
-		}
-		return err
+		return volumedir.WhileRoomLasts(ctx, to, func(ctx context.Context) error {
+			missed, err := p.copyBlocks(ctx, files)
+			if len(missed) > 0 {
+				return fmt.Errorf("%s: %w", missed[0], errMissed)
+			}
+			return err
+		})
 	})
 	if err != nil {
 		return since, err

@@ -42,7 +42,7 @@ func (p *puller) copyLarge(ctx context.Context, large map[string]answer, paths m
 
 	var existing, others []string
 	for _, name := range slices.Sorted(maps.Keys(large)) {
-		p.create(name, func(path string) error { return unix.Mknod(path, unix.S_IFREG|0o600, 0) })
+		p.createFile(name)
 		if f, err := p.openFile(name); err == nil && f.Close() == nil {
 			existing = append(existing, name)
 		} else {
@@ -63,7 +63,9 @@ func (p *puller) followRename(former, name string) {
 	}
 
 	p.create(name, func(path string) error {
-		err := unix.Renameat2(unix.AT_FDCWD, f.Name(), unix.AT_FDCWD, path, unix.RENAME_NOREPLACE)
+		err := volumedir.Below(p.target.Name(), former, func(former string) error {
+			return unix.Renameat2(unix.AT_FDCWD, former, unix.AT_FDCWD, path, unix.RENAME_NOREPLACE)
+		})
 		if err != nil {
 			return err
 		}
@@ -79,14 +81,15 @@ func (p *puller) followRename(former, name string) {
 
 // create makes an entry of the target, and its directories. If something is in the way, that is left to rsync.
 func (p *puller) create(name string, at func(path string) error) {
-	path, err := volumedir.Below(p.target.Name(), name)
-	if errors.Is(err, fs.ErrNotExist) {
+	err := volumedir.Below(p.target.Name(), name, at)
+	if errors.Is(err, fs.ErrNotExist) && filepath.Dir(name) != "." {
 		p.create(filepath.Dir(name), func(path string) error { return os.Mkdir(path, 0o700) })
-		path, err = volumedir.Below(p.target.Name(), name)
+		_ = volumedir.Below(p.target.Name(), name, at)
 	}
-	if err == nil {
-		_ = at(path)
-	}
+}
+
+func (p *puller) createFile(name string) {
+	p.create(name, func(path string) error { return unix.Mknod(path, unix.S_IFREG|0o600, 0) })
 }
 
 // extentsPerFile is the memory that a layout needs by itself, in extents.

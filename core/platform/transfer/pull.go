@@ -12,7 +12,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -54,7 +53,11 @@ func (p *puller) run(ctx context.Context, to string, since volumedir.Mark) (volu
 		p.layouts = map[string]volumedir.Received{}
 	}
 
-	next, err := p.pull(ctx, to, since)
+	var next volumedir.Mark
+	err := volumedir.WhileRoomLasts(ctx, filepath.Dir(to), func(ctx context.Context) (err error) {
+		next, err = p.pull(ctx, to, since)
+		return err
+	})
 	next.Received = p.layouts
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
@@ -68,6 +71,7 @@ type puller struct {
 	received int64
 	target   *os.File                      // locked
 	layouts  map[string]volumedir.Received // changed in place, so that an earlier mark has none that is outdated
+	noCOW    [][]byte                      // as the source has last answered
 
 	onlyBlocks, isAhead bool
 }
@@ -105,9 +109,14 @@ func (p *puller) pull(ctx context.Context, to string, since volumedir.Mark) (nex
 // copyOnce copies the changed files, and then the tree. rsync has the same exit status for a file that changes under
 // it and for one that it cannot copy. So files may be left out only if the source has changed meanwhile.
 func (p *puller) copyOnce(ctx context.Context, since volumedir.Mark, before answer) (volumedir.Mark, error) {
-	if err := prepareTarget(ctx, p.target.Name()); err != nil {
+	has, err := prepareTarget(ctx, p.target.Name())
+	if err != nil {
 		return since, err
 	}
+	if err := volumedir.CheckRoom(p.target.Name(), before.Usage.Beyond(has)); err != nil {
+		return since, err
+	}
+
 	next, incomplete := p.copyChanged(ctx, since)
 	if incomplete != nil && !isIncomplete(incomplete) {
 		return since, incomplete
@@ -121,7 +130,10 @@ func (p *puller) copyOnce(ctx context.Context, since volumedir.Mark, before answ
 	} else {
 		clear(p.layouts)
 	}
-	err := p.runRsync(ctx, nil, options...)
+	err = p.runRsync(ctx, nil, options...)
+	if err == nil {
+		err = p.flagDirectories()
+	}
 	switch {
 	case isIncomplete(err):
 		incomplete = err
@@ -171,6 +183,11 @@ func (p *puller) copyChanged(ctx context.Context, since volumedir.Mark) (volumed
 		return nil
 	})
 	if err != nil {
+		return since, err
+	}
+
+	p.noCOW = last.NoCOW
+	if err := p.flagFiles(); err != nil {
 		return since, err
 	}
 
@@ -349,7 +366,7 @@ func lockDirectory(ctx context.Context, path string) (*os.File, error) {
 	if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, err
 	}
-	path, err := filepath.EvalSymlinks(path) // for clearEnd
+	path, err := filepath.EvalSymlinks(path)
 	if err != nil {
 		return nil, err
 	}
@@ -371,24 +388,24 @@ func lockDirectory(ctx context.Context, path string) (*os.File, error) {
 
 // prepareTarget lets rsync write in place. Of a file with several hard links it keeps one name: if the source has split
 // the link, a write would overwrite the other file. It also adds the permissions that a user other than root needs.
-// rsync restores links and permissions.
-func prepareTarget(ctx context.Context, dir string) error {
+// rsync restores links and permissions. It returns what the directory uses.
+func prepareTarget(ctx context.Context, dir string) (volumedir.Usage, error) {
+	var has volumedir.Tally
 	isRoot := os.Geteuid() == 0
-	return filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		var stat syscall.Stat_t
-		if err == nil {
-			err = errors.Join(ctx.Err(), syscall.Lstat(path, &stat))
+	err := volumedir.Walk(dir, func(f volumedir.Found) error {
+		if !f.Info.IsDir() && f.Stat.Nlink > 1 {
+			return os.Remove(f.Path)
 		}
-		switch {
-		case err != nil:
-			return err
-		case !entry.IsDir() && stat.Nlink > 1:
-			return os.Remove(path)
-		case !isRoot && entry.IsDir() && stat.Mode&0o700 != 0o700:
-			return unix.Chmod(path, stat.Mode|0o700)
-		case !isRoot && entry.Type().IsRegular() && stat.Mode&0o600 != 0o600:
-			return unix.Chmod(path, stat.Mode|0o600)
+
+		has.Add(f.Stat)
+		switch mode := f.Stat.Mode; {
+		case isRoot:
+		case f.Info.IsDir() && mode&0o700 != 0o700:
+			return unix.Chmod(f.Path, mode|0o700)
+		case f.Info.Mode().IsRegular() && mode&0o600 != 0o600:
+			return unix.Chmod(f.Path, mode|0o600)
 		}
-		return nil
+		return ctx.Err()
 	})
+	return has.Usage, err
 }

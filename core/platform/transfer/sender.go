@@ -115,6 +115,7 @@ func describeFile(f *os.File) fileEnd {
 
 // sendDifferent sends the blocks whose sums differ from the target's.
 func (s *blockSender) sendDifferent(f *os.File, size int64) error {
+	holes := holeFinder{file: f}
 	for at, hasSums := int64(0), true; hasSums || at < size; at += windowSize {
 		var theirs []byte
 		if hasSums {
@@ -122,6 +123,15 @@ func (s *blockSender) sendDifferent(f *os.File, size int64) error {
 				return err
 			}
 			hasSums = len(theirs) > 0
+		}
+
+		if at > 0 && at%answerEvery == 0 {
+			if err := s.flush(); err != nil {
+				return err
+			}
+		}
+		if isEmptyThere := len(theirs) < sumSize; isEmptyThere && s.hasHoles && holes.hasWindow(at) {
+			continue
 		}
 
 		data, ours, err := s.next(io.NewSectionReader(f, at, max(0, size-at)))
@@ -139,17 +149,13 @@ func (s *blockSender) sendDifferent(f *os.File, size int64) error {
 func (s *blockSender) addDifferent(at int64, data, ours, theirs []byte) error {
 	for begin := 0; begin < len(data); begin += blockSize {
 		sum := begin / blockSize * sumSize
-		isNew := sum >= len(theirs)
+		isNew := sum+sumSize > len(theirs)
 		if !isNew && bytes.HasPrefix(theirs[sum:], ours[sum:sum+sumSize]) {
 			continue
 		}
 		if err := s.add(at+int64(begin), data[begin:min(begin+blockSize, len(data))], isNew); err != nil {
 			return err
 		}
-	}
-
-	if (at+windowSize)%answerEvery == 0 {
-		return s.flush()
 	}
 	return nil
 }
@@ -184,7 +190,7 @@ func (s *blockSender) sendChanged(f *os.File, end fileEnd, earlier *btrfs.Layout
 
 var zeroBlock [blockSize]byte
 
-// add queues a block. isNew: it is after the end of the target's file.
+// add queues a block. isNew: the target's file ends before it, or has a hole there.
 func (s *blockSender) add(at int64, block []byte, isNew bool) error {
 	isHole := s.hasHoles && bytes.HasPrefix(zeroBlock[:], block)
 	if isHole && isNew { // the target gets a hole by itself

@@ -55,8 +55,11 @@ func serveAnswers(ctx context.Context, conn net.Conn, dir, state string, request
 	case askChanges:
 		last.Mark, err = sendChanges(ctx, conn, out, dir)
 		last.Mark.State = state
+		if err == nil {
+			last.NoCOW, err = volumedir.ListNoCOW(ctx, dir)
+		}
 	case askFingerprint:
-		last.Fingerprint, err = volumedir.Fingerprint(ctx, dir)
+		last.Fingerprint, last.Usage, err = volumedir.Survey(ctx, dir)
 	default:
 		err = fmt.Errorf("unknown request %q: upgrade this node", request)
 	}

@@ -41,13 +41,15 @@ const (
 
 // answer is a message of the source in JSON. The last one has no Path.
 type answer struct {
-	Path        []byte         `json:"path,omitempty"`  // of a changed file; need not be UTF-8
-	Dense       bool           `json:"dense,omitempty"` // that file has no holes
-	Zeros       int64          `json:"zeros,omitempty"` // otherwise: the offset from which it has only zeros
-	Inode       uint64         `json:"inode,omitempty"` // of a large file, which the source can send in blocks
-	Mark        volumedir.Mark `json:"mark,omitzero"`
-	Fingerprint uint64         `json:"fingerprint,omitempty"`
-	Error       string         `json:"error,omitempty"`
+	Path        []byte          `json:"path,omitempty"`  // of a changed file; need not be UTF-8
+	Dense       bool            `json:"dense,omitempty"` // that file has no holes
+	Zeros       int64           `json:"zeros,omitempty"` // otherwise: the offset from which it has only zeros
+	Inode       uint64          `json:"inode,omitempty"` // of a large file, which the source can send in blocks
+	Mark        volumedir.Mark  `json:"mark,omitzero"`
+	Fingerprint uint64          `json:"fingerprint,omitempty"`
+	Usage       volumedir.Usage `json:"usage,omitzero"`  // with the fingerprint; since level 12
+	NoCOW       [][]byte        `json:"nocow,omitempty"` // with the mark: volumedir.ListNoCOW; since level 12
+	Error       string          `json:"error,omitempty"`
 }
 
 // module is the name of the directory in rsync's daemon.

@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"io/fs"
 	"os"
-	"path/filepath"
+	"sort"
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/instarhq/instar/core/platform/volumedir"
 )
 
 // With --inplace and --sparse, rsync 3.2.7 does not write the zeros at the end of a file. The old bytes stay there, and
@@ -24,6 +27,20 @@ func isDense(root *os.Root, path string) bool {
 	return ok && stat.Blocks*512 >= stat.Size
 }
 
+// holeFinder finds the holes of a file, from its beginning to its end.
+type holeFinder struct {
+	file *os.File
+	data int64 // the offset of the next data
+}
+
+// hasWindow reports whether the window at an offset is all in a hole.
+func (h *holeFinder) hasWindow(at int64) bool {
+	if h.data <= at {
+		h.data = volumedir.NextData(h.file, at)
+	}
+	return h.data >= at+windowSize
+}
+
 // findFinalZeros returns the offset from which a file has only zeros. After an error it returns 0, so that the whole
 // file is copied.
 func findFinalZeros(root *os.Root, path string, buffer []byte) int64 {
@@ -36,7 +53,9 @@ func findFinalZeros(root *os.Root, path string, buffer []byte) int64 {
 	if err != nil {
 		return 0
 	}
-	for end := info.Size(); end > 0; {
+
+	isAfterData := func(at int) bool { return volumedir.NextData(f, int64(at)) >= info.Size() }
+	for end := int64(sort.Search(int(info.Size()), isAfterData)); end > 0; {
 		begin := max(0, end-int64(len(buffer)))
 		n, err := f.ReadAt(buffer[:end-begin], begin)
 		if err != nil && !errors.Is(err, io.EOF) {
@@ -53,13 +72,15 @@ func findFinalZeros(root *os.Root, path string, buffer []byte) int64 {
 // clearEnd replaces the end of a file below dir by a hole. It does nothing unless name is a regular file with no link
 // in its path: rsync replaces anything else.
 func clearEnd(dir, name string, from int64) error {
-	path := filepath.Join(dir, name)
-	if resolved, _ := filepath.EvalSymlinks(path); resolved != path || !filepath.IsLocal(name) {
+	err := volumedir.Below(dir, name, func(path string) error {
+		info, err := os.Lstat(path)
+		if err != nil || !info.Mode().IsRegular() || info.Size() <= from {
+			return err
+		}
+		return errors.Join(os.Truncate(path, from), os.Truncate(path, info.Size()))
+	})
+	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	info, err := os.Lstat(path)
-	if err != nil || !info.Mode().IsRegular() || info.Size() <= from {
-		return err
-	}
-	return errors.Join(os.Truncate(path, from), os.Truncate(path, info.Size()))
+	return err
 }

@@ -3,14 +3,10 @@ package volumedir
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"path/filepath"
 	"sync/atomic"
-	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/sdk/kit/durable"
@@ -70,25 +66,20 @@ type Extent struct {
 
 // Measure walks a tree. After an error, the result describes a part of it.
 func Measure(ctx context.Context, dir string) (extent Extent, err error) {
-	err = filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
-		if errors.Is(err, fs.ErrNotExist) { // deleted at the same time
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-
-		stat, ok := info.Sys().(*syscall.Stat_t)
-		if !ok {
-			return fmt.Errorf("%s: its size is not known", info.Name())
-		}
-		extent.Bytes += stat.Blocks * 512
-		changed := time.Unix(stat.Ctim.Unix())
+	var sum Tally
+	err = Walk(dir, func(f Found) error {
+		sum.Add(f.Stat)
+		changed := time.Unix(f.Stat.Ctim.Unix())
 		if changed.After(extent.Changed) && changed.Before(time.Now()) {
 			extent.Changed = changed
 		}
 		return ctx.Err()
 	})
+
+	extent.Bytes = sum.Bytes
+	if errors.Is(err, fs.ErrNotExist) {
+		return extent, nil
+	}
 	return extent, err
 }
 
@@ -103,11 +94,9 @@ type Room struct {
 // RoomFor returns the room for a copy of the directory original in the volume with an id.
 func (d Dir) RoomFor(id, original string) (Room, error) {
 	place, device := d.placeOf(id)
-	var system unix.Statfs_t
-	if err := unix.Statfs(place, &system); err != nil {
-		return Room{}, fmt.Errorf("%s: %w", place, err)
+	free, reserve, err := readRoom(place)
+	if err != nil {
+		return Room{}, err
 	}
-
-	free := int64(system.Bavail)*system.Bsize - reservedSpace //nolint:gosec // no disk has 8 EiB
-	return Room{Device: device, Free: max(free, 0), SharesBlocks: sharesBlocks(original, place)}, nil
+	return Room{Device: device, Free: free.Beyond(reserve).Bytes, SharesBlocks: sharesBlocks(original, place)}, nil
 }

@@ -34,21 +34,19 @@ func (d Dir) Archive(ctx context.Context, service, name string, w io.Writer) err
 	}
 	whole, _ := d.snapshotPaths(service, name)
 	out, links := tar.NewWriter(w), map[inode]string{}
-	err := filepath.WalkDir(whole, func(file string, _ fs.DirEntry, err error) error {
-		if err != nil || file == whole {
-			return err
-		}
-		if ctx.Err() != nil {
+	err := Walk(whole, func(f Found) error {
+		if f.Name == "." || ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		rel, err := filepath.Rel(whole, file)
-		if err != nil {
-			return err
-		}
-		return archiveEntry(out, file, rel, links)
+		return archiveEntry(out, f.Path, f.Name, links)
 	})
 	if err != nil {
 		return fmt.Errorf("snapshot %s of %s: %w", name, service, err)
+	}
+
+	// Walk skips what a removal has taken meanwhile.
+	if err := d.CheckSnapshot(service, name); err != nil {
+		return err
 	}
 	return out.Close()
 }
@@ -122,7 +120,7 @@ func (d Dir) Unpack(ctx context.Context, service, name string, r io.Reader) erro
 		err = d.prepareSnapshots(service, filepath.Base(partial))
 	}
 	if err == nil {
-		err = unpack(ctx, partial, r)
+		err = WhileRoomLasts(ctx, partial, func(ctx context.Context) error { return unpack(ctx, partial, r) })
 	}
 	if err == nil {
 		err = syncAll(partial)
@@ -158,7 +156,7 @@ func unpack(ctx context.Context, to string, r io.Reader) error {
 		if header.Typeflag == tar.TypeDir {
 			dirs = append(dirs, header)
 		}
-		if err := unpackEntry(root, header, in); err != nil {
+		if err := unpackEntry(ctx, root, header, in); err != nil {
 			return fmt.Errorf("%s: %w", header.Name, err)
 		}
 	}
@@ -171,7 +169,7 @@ func unpack(ctx context.Context, to string, r io.Reader) error {
 	return nil
 }
 
-func unpackEntry(root *os.Root, header *tar.Header, content io.Reader) error {
+func unpackEntry(ctx context.Context, root *os.Root, header *tar.Header, content io.Reader) error {
 	switch header.Typeflag {
 	case tar.TypeDir:
 		return root.Mkdir(header.Name, 0o700)
@@ -190,7 +188,7 @@ func unpackEntry(root *os.Root, header *tar.Header, content io.Reader) error {
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(writeSparse(file, content, header.Size), file.Close()); err != nil {
+		if err := errors.Join(writeSparse(ctx, file, content, header.Size), file.Close()); err != nil {
 			return err
 		}
 	case tar.TypeFifo, tar.TypeChar, tar.TypeBlock:
@@ -267,10 +265,13 @@ func setAttributes(root *os.Root, header *tar.Header) error {
 }
 
 // writeSparse writes a file, and leaves holes in place of blocks of zeros.
-func writeSparse(file *os.File, content io.Reader, size int64) error {
+func writeSparse(ctx context.Context, file *os.File, content io.Reader, size int64) error {
 	buffer := make([]byte, 64<<10)
 	zeros := make([]byte, len(buffer))
 	for at := int64(0); at < size; {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
 		n, err := io.ReadFull(content, buffer[:min(int64(len(buffer)), size-at)])
 		if err != nil {
 			return err

@@ -53,7 +53,7 @@ func (d Dir) DeleteVolume(v core.VolumeName) error {
 	}
 
 	_ = os.Remove(d.marker(v.Service, v.Name, v.Number)) // it may not exist, and does no harm
-	return durable.RemoveTree(trash)
+	return removeData(context.Background(), trash)
 }
 
 // SetAside makes a snapshot out of the directories of some volumes, given by their names. A directory that cannot be
@@ -95,7 +95,7 @@ func moveTree(ctx context.Context, from, to string) error {
 		return err
 	}
 
-	isReadOnly := errors.Is(unix.Access(path, unix.W_OK), unix.EROFS)
+	isReadOnly := isReadOnly(path)
 	switch {
 	case isReadOnly && !btrfs.IsSubvolume(path): // it could not be deleted, and would be copied again and again
 		return fmt.Errorf("%s: %w", from, unix.EROFS)
@@ -120,6 +120,8 @@ func moveTree(ctx context.Context, from, to string) error {
 	}
 	return durable.Rename(partial, to)
 }
+
+func isReadOnly(path string) bool { return errors.Is(unix.Access(path, unix.W_OK), unix.EROFS) }
 
 // AllSnapshots returns the complete snapshots on the disk, with their names and those of their volumes.
 func (d Dir) AllSnapshots() (all []core.VolumeSnapshot) {
@@ -158,11 +160,11 @@ func (d Dir) DescribeSnapshot(s *core.VolumeSnapshot) (Note, []core.VolumeCopy, 
 // lastWrite returns the newest time of modification in a tree that is not in the future; at least the given one.
 func lastWrite(dir string, newest time.Time) time.Time {
 	now := time.Now()
-	_ = filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error { // measureSnapshot reports errors
-		if err == nil && info.ModTime().After(newest) && info.ModTime().Before(now) {
-			newest = info.ModTime()
+	_ = Walk(dir, func(f Found) error { // measureSnapshot reports errors
+		if f.Info.ModTime().After(newest) && f.Info.ModTime().Before(now) {
+			newest = f.Info.ModTime()
 		}
-		return err
+		return nil
 	})
 	return newest
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"os"
 
 	"golang.org/x/sys/unix"
@@ -22,15 +23,9 @@ type blockWriter struct {
 	source, copied [windowSize]byte
 }
 
-// update makes the content of to equal to that of from, which has the given size unless a program changes it. It shares
-// the blocks if the file system can, and otherwise writes those that differ.
+// update makes the content of to equal to that of from. Both have the given size, unless a program writes. It writes
+// only the blocks that differ.
 func (w *blockWriter) update(ctx context.Context, to, from *os.File, size int64) error {
-	if err := to.Truncate(size); err != nil {
-		return err
-	}
-	if unix.IoctlFileClone(int(to.Fd()), int(from.Fd())) == nil {
-		return nil
-	}
 	for at := int64(0); at < size; {
 		begin, end := findData(from, at, size)
 		begin = min(begin, size)
@@ -43,6 +38,34 @@ func (w *blockWriter) update(ctx context.Context, to, from *os.File, size int64)
 		at = end
 	}
 	return nil
+}
+
+// isEqual reports whether two files of a size could be read, and have the same content. It skips their common holes.
+func (w *blockWriter) isEqual(ctx context.Context, copied, source *os.File, size int64) bool {
+	for at := int64(0); ctx.Err() == nil; at += windowSize {
+		at = min(NextData(source, at), NextData(copied, at))
+		if at >= size {
+			return true
+		}
+
+		n := min(windowSize, size-at)
+		if _, err := source.ReadAt(w.source[:n], at); err != nil {
+			return false
+		}
+		if _, err := copied.ReadAt(w.copied[:n], at); err != nil || !bytes.Equal(w.source[:n], w.copied[:n]) {
+			return false
+		}
+	}
+	return false
+}
+
+// NextData returns the first offset from at on that is not in a hole; math.MaxInt64: there is none.
+func NextData(f *os.File, at int64) int64 {
+	next, err := unix.Seek(int(f.Fd()), at, unix.SEEK_DATA)
+	if errors.Is(err, unix.ENXIO) {
+		return math.MaxInt64
+	}
+	return max(at, next) // -1 if the file system does not report holes
 }
 
 // punchHole frees a range of a file that has the given size.

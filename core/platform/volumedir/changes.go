@@ -19,39 +19,62 @@ func ListChanges(ctx context.Context, dir string, since Mark, changed func(path 
 		return Mark{}, err
 	}
 	since = since.validated()
-	err = walkTree(ctx, dir, func(path string, stat *syscall.Stat_t, parent uint64) error {
+	err = walkTree(ctx, dir, func(e entry, stat *syscall.Stat_t, parent uint64) error {
 		switch fileType(stat) {
 		case unix.S_IFDIR:
-			next.Directories = append(next.Directories, directoryID(path, stat))
+			next.Noted = append(next.Noted, directoryID(e.path, stat))
 		case unix.S_IFREG:
-			if !since.isAfter(stat) || !hasDirectory(since.Directories, parent) {
-				return changed(path)
+			isOld := since.isAfter(stat) && isNoted(since.Noted, parent)
+			if isOld && !isNoted(since.Noted, unsettledID(stat)) {
+				return nil
 			}
+			next.noteUnsettled(e, stat)
+			return changed(e.path)
 		}
 		return nil
 	})
 	if err != nil {
 		return Mark{}, err
 	}
-	slices.Sort(next.Directories)
+	slices.Sort(next.Noted)
 	return next, nil
+}
+
+// noteUnsettled lets the next ListChanges name a file again, if its ctime would hide a write.
+func (m *Mark) noteUnsettled(e entry, stat *syscall.Stat_t) {
+	if !m.isAfter(stat) {
+		return
+	}
+
+	f, err := e.open(stat)
+	if err != nil || isUnsettled(f, stat) {
+		m.Noted = append(m.Noted, unsettledID(stat))
+	}
+	_ = f.Close() // only read, or nil
 }
 
 // Fingerprint returns a hash of the names, sizes and ctimes in a directory tree. If two fingerprints differ, the tree
 // has changed between them.
 func Fingerprint(ctx context.Context, dir string) (uint64, error) {
-	var sum uint64
-	err := walkTree(ctx, dir, func(path string, stat *syscall.Stat_t, _ uint64) error {
-		hash := fnv.New64a()
-		fmt.Fprintln(hash, path, stat.Ino, stat.Size, stat.Ctim.Nano())
-		sum += hash.Sum64() // independent of the order
-		return nil
-	})
+	sum, _, err := Survey(ctx, dir)
 	return sum, err
 }
 
+// Survey returns the Fingerprint of a tree, and what the tree uses.
+func Survey(ctx context.Context, dir string) (fingerprint uint64, _ Usage, _ error) {
+	var used Tally
+	err := walkTree(ctx, dir, func(e entry, stat *syscall.Stat_t, _ uint64) error {
+		hash := fnv.New64a()
+		fmt.Fprintln(hash, e.path, stat.Ino, stat.Size, stat.Ctim.Nano())
+		fingerprint += hash.Sum64() // independent of the order
+		used.Add(stat)
+		return nil
+	})
+	return fingerprint, used.Usage, err
+}
+
 // visitor gets an entry of a tree, and the directoryID of the directory that has it.
-type visitor func(path string, stat *syscall.Stat_t, parent uint64) error
+type visitor func(e entry, stat *syscall.Stat_t, parent uint64) error
 
 // walkTree visits each entry of a tree that programs may write to.
 func walkTree(ctx context.Context, dir string, visit visitor) error {
@@ -69,14 +92,14 @@ func walkEntry(ctx context.Context, e entry, parent uint64, visit visitor) error
 		return err
 	}
 	if fileType(stat) != unix.S_IFDIR {
-		return visit(e.path, stat, parent)
+		return visit(e, stat, parent)
 	}
 	dir, err := e.open(stat)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = dir.Close() }() // only read
-	if err := visit(e.path, stat, parent); err != nil {
+	if err := visit(e, stat, parent); err != nil {
 		return err
 	}
 	id := directoryID(e.path, stat)

@@ -48,15 +48,17 @@ func (c *copier) copyFrom(ctx context.Context, from string) (core.VolumeCopy, er
 	}
 	defer func() { _ = root.Close() }() // only read
 
-	ctx, stop := watchRoom(ctx, filepath.Dir(c.to))
-	defer stop()
 	c.links = map[inode]string{}
-	err = c.copyEntry(ctx, root, ".")
+	err = WhileRoomLasts(ctx, filepath.Dir(c.to), func(ctx context.Context) error { return c.copyEntry(ctx, root, ".") })
 	return core.VolumeCopy{Files: c.files.Load(), Bytes: c.bytes.Load()}, err
 }
 
 // copyEntry copies a file, a directory or another entry of the tree. parent is the directory that has it.
 func (c *copier) copyEntry(ctx context.Context, parent *os.Root, name string) error {
+	return Reach(filepath.Join(c.to, name), func(to string) error { return c.copyEntryTo(ctx, parent, name, to) })
+}
+
+func (c *copier) copyEntryTo(ctx context.Context, parent *os.Root, name, to string) error {
 	if err := ctx.Err(); err != nil {
 		return context.Cause(ctx)
 	}
@@ -68,7 +70,6 @@ func (c *copier) copyEntry(ctx context.Context, parent *os.Root, name string) er
 	if !ok {
 		return fmt.Errorf("%s: its owner is not known", name)
 	}
-	to := filepath.Join(c.to, name)
 	switch info.Mode().Type() {
 	case fs.ModeDir:
 		return c.copyDirectory(ctx, parent, name, to, stat)
@@ -124,6 +125,10 @@ func (c *copier) copyDirectory(ctx context.Context, parent *os.Root, name, to st
 	if err := os.Mkdir(to, 0o700); err != nil {
 		return err
 	}
+	if err := copyDirectoryNoCOW(to, dir); err != nil {
+		return err
+	}
+
 	for {
 		names, err := dir.Readdirnames(1000)
 		if err := c.copyEntries(ctx, root, name, names); err != nil {
@@ -179,7 +184,7 @@ func (c *copier) copyFile(ctx context.Context, parent *os.Root, name, to string,
 		defer c.linkSync.Unlock()
 		if first, linked := c.links[id]; linked {
 			c.files.Add(1)
-			return os.Link(first, to)
+			return Reach(first, func(first string) error { return os.Link(first, to) })
 		}
 	}
 
@@ -195,12 +200,16 @@ func (c *copier) copyFile(ctx context.Context, parent *os.Root, name, to string,
 	if err != nil {
 		return err
 	}
+	if err := copyNoCOW(file, from); err != nil {
+		return errors.Join(err, file.Close())
+	}
+
 	bytes, err := copyCounted(ctx, file, from, c.copied)
 	if err := errors.Join(err, file.Close()); err != nil {
 		return fmt.Errorf("copy %s: %w", name, err)
 	}
 	if stat.Nlink > 1 {
-		c.links[id] = to
+		c.links[id] = filepath.Join(c.to, name)
 	}
 	c.files.Add(1)
 	c.bytes.Add(bytes)

@@ -1,6 +1,7 @@
 package volumedir
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -134,19 +135,19 @@ func (d Dir) measureSnapshot(s *core.VolumeSnapshot) ([]core.VolumeCopy, error) 
 	var copies []core.VolumeCopy
 	for _, v := range s.Volumes {
 		sum := core.VolumeCopy{Name: v.Name, Number: v.Number}
-		err := filepath.WalkDir(filepath.Join(whole, v.Name), func(_ string, entry fs.DirEntry, err error) error {
-			if err != nil || entry.IsDir() {
-				return err
+		var used Tally
+		err := Walk(filepath.Join(whole, v.Name), func(f Found) error {
+			used.Add(f.Stat)
+			if !f.Info.IsDir() {
+				sum.Files++
 			}
-			sum.Files++
 			return nil
 		})
-		if err == nil {
-			sum.Bytes, err = diskUsage(filepath.Join(whole, v.Name))
-		}
 		if err != nil {
 			return nil, err
 		}
+
+		sum.Bytes = used.Bytes
 		copies = append(copies, sum)
 	}
 	return copies, nil
@@ -155,14 +156,14 @@ func (d Dir) measureSnapshot(s *core.VolumeSnapshot) ([]core.VolumeCopy, error) 
 // Remove deletes a snapshot. It returns no error if the snapshot does not exist.
 func (d Dir) Remove(service, name string) error {
 	whole, partial := d.snapshotPaths(service, name)
-	if err := durable.RemoveTree(partial); err != nil {
+	if err := removeData(context.Background(), partial); err != nil {
 		return err
 	}
 	if err := os.Rename(whole, partial); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		// a partly deleted snapshot must not keep the final name
 		return err
 	}
-	return durable.RemoveTree(partial)
+	return removeData(context.Background(), partial)
 }
 
 // CheckSnapshot returns an error with CodeNotFound if a snapshot does not exist.
@@ -185,20 +186,25 @@ func (d Dir) CheckRestore(r *core.VolumeRestore, numbers map[string]int) error {
 	whole, _ := d.snapshotPaths(r.SnapshotService(), r.Snapshot)
 	needs := Needs{}
 	for _, name := range r.Volumes {
-		if err := checkReplaceable(d.Volume(r.Service, name, numbers[name])); err != nil {
+		if err := checkRestorable(d.Volume(r.Service, name, numbers[name])); err != nil {
 			return err
 		}
 
 		id := core.VolumeID(r.Service, name)
 		place, _ := d.placeOf(id)
-		bytes, err := spaceForCopy(filepath.Join(whole, name), place)
+		used, err := spaceForCopy(filepath.Join(whole, name), place)
 		if err != nil {
 			return err
 		}
-		needs[id] = bytes
+		if err := CheckRoom(place, used); err != nil {
+			return err
+		}
+		needs[id] = used.Bytes
 	}
 	return d.CheckVolumeRoom(needs)
 }
+
+func checkRestorable(path string) error { return cmp.Or(checkReplaceable(path), CheckNoMounts(path)) }
 
 func checkReplaceable(path string) error {
 	if info, err := os.Lstat(path); err == nil && !info.IsDir() {
@@ -218,7 +224,7 @@ func (d Dir) Restore(ctx context.Context, r *core.VolumeRestore, numbers map[str
 	whole, _ := d.snapshotPaths(r.SnapshotService(), r.Snapshot)
 	for _, name := range r.Volumes {
 		staging := d.stagingPath(r, name)
-		err := durable.RemoveTree(staging)
+		err := removeData(ctx, staging)
 		if err == nil {
 			err = d.Prepare(r.Service, name)
 		}
@@ -239,7 +245,7 @@ func (d Dir) Restore(ctx context.Context, r *core.VolumeRestore, numbers map[str
 		return err
 	}
 	for _, name := range r.Volumes {
-		_ = durable.RemoveTree(d.stagingPath(r, name)) // the restore has succeeded; DeletePartial retries
+		_ = removeData(ctx, d.stagingPath(r, name)) // the restore has succeeded; DeletePartial retries
 	}
 	return nil
 }
@@ -279,14 +285,14 @@ func (d Dir) DeletePartial(isActive func(service, job string) bool) error {
 	}
 	for _, path := range partial {
 		if !isActive(filepath.Base(filepath.Dir(path)), strings.TrimPrefix(filepath.Base(path), ".")) {
-			err = errors.Join(err, durable.RemoveTree(path))
+			err = errors.Join(err, removeData(context.Background(), path))
 		}
 	}
 	staged, globErr := filepath.Glob(filepath.Join(string(d), "*", "*", restorePrefix+"*"))
 	for _, path := range staged {
 		service := filepath.Base(filepath.Dir(filepath.Dir(path)))
 		if !isActive(service, strings.TrimPrefix(filepath.Base(path), restorePrefix)) {
-			err = errors.Join(err, durable.RemoveTree(path))
+			err = errors.Join(err, removeData(context.Background(), path))
 		}
 	}
 	return errors.Join(err, globErr)

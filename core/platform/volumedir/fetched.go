@@ -61,7 +61,7 @@ func (d Dir) checkFetched(r *core.VolumeRestore, numbers map[string]int) error {
 		if info, err := os.Lstat(filepath.Join(d.fetchedPath(r.Fetched), name)); err != nil || !info.IsDir() {
 			return core.Errorf(core.CodeNotFound, "the fetched data has no directory for volume %s", name)
 		}
-		if err := checkReplaceable(d.Volume(r.Service, name, numbers[name])); err != nil {
+		if err := checkRestorable(d.Volume(r.Service, name, numbers[name])); err != nil {
 			return err
 		}
 	}
@@ -85,7 +85,7 @@ func (d Dir) restoreFetched(ctx context.Context, r *core.VolumeRestore, numbers 
 		return err
 	}
 	for _, name := range r.Volumes {
-		_ = durable.RemoveTree(d.stagingPath(r, name)) // the restore has succeeded; DeletePartial retries
+		_ = removeData(ctx, d.stagingPath(r, name)) // the restore has succeeded; DeletePartial retries
 	}
 	return nil
 }
@@ -129,19 +129,17 @@ const holeBlock = 64 << 10
 // DigHoles frees the blocks of zeros in the files below a directory. It omits programs, which would lose their
 // capabilities.
 func DigHoles(ctx context.Context, dir string) error {
-	return filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || !entry.Type().IsRegular() {
-			return err
+	return Walk(dir, func(f Found) error {
+		isData := f.Info.Mode().IsRegular() && f.Info.Mode()&0o111 == 0
+		if !isData || f.Info.Size() < holeBlock {
+			return nil
 		}
-		info, err := entry.Info()
-		if err != nil || info.Size() < holeBlock || info.Mode()&0o111 != 0 {
-			return err
-		}
-		err = digHoles(ctx, path)
+
+		err := digHoles(ctx, f.Path)
 		if errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) {
 			return nil // the file is right without holes, too
 		}
-		return errors.Join(err, os.Chtimes(path, time.Time{}, info.ModTime()))
+		return errors.Join(err, os.Chtimes(f.Path, time.Time{}, f.Info.ModTime()))
 	})
 }
 

@@ -92,4 +92,7 @@ func Existing(dir string) (string, error) {
 }
 
 // Size returns the disk space that a directory uses; 0 if it does not exist.
-func Size(dir string) (int64, error) { return diskUsage(dir) }
+func Size(dir string) (int64, error) {
+	used, err := diskUsage(dir)
+	return used.Bytes, err
+}

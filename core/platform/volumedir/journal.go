@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/instarhq/instar/core/platform/btrfs"
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
@@ -84,7 +85,7 @@ func (j *Journal) Changes(dir, since string) (all []Change, err error) {
 
 	for _, path := range slices.Sorted(maps.Keys(changed)) {
 		c := Change{Path: path, WasDeleted: changed[path]}
-		if err := c.describe(dir); err != nil {
+		if err := Below(dir, path, c.describe); err != nil && !c.isMissing(err) {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
 		all = append(all, c)
@@ -99,43 +100,18 @@ type Change struct {
 	Stat       *syscall.Stat_t // nil: it does not exist
 	Target     string          // of a symbolic link
 	Attributes map[string][]byte
+	IsNoCOW    bool
 }
 
 // IsFile reports whether the path is a regular file.
 func (c *Change) IsFile() bool { return c.Stat != nil && fileType(c.Stat) == unix.S_IFREG }
 
-// Below returns the path of a name in a tree that no program writes to. The error is fs.ErrNotExist unless only
-// directories lead there, so that nothing follows a link out of the tree.
-func Below(dir, name string) (string, error) {
-	if !filepath.IsLocal(name) || filepath.Clean(name) != name {
-		return "", fmt.Errorf("%q is not a path in the volume", name)
-	}
+// isMissing reports whether an error only says that a deleted path does not exist.
+func (c *Change) isMissing(err error) bool { return c.Stat == nil && errors.Is(err, fs.ErrNotExist) }
 
-	if parent := filepath.Dir(name); parent != "." {
-		path, err := Below(dir, parent)
-		if err != nil {
-			return "", err
-		}
-		info, err := os.Lstat(path)
-		if err != nil {
-			return "", err
-		}
-		if !info.IsDir() {
-			return "", fs.ErrNotExist
-		}
-	}
-	return filepath.Join(dir, name), nil
-}
-
-func (c *Change) describe(dir string) error {
+func (c *Change) describe(path string) error {
 	var stat syscall.Stat_t
-	path, err := Below(dir, c.Path)
-	if err == nil {
-		err = syscall.Lstat(path, &stat)
-	}
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
+	err := syscall.Lstat(path, &stat)
 	if err != nil {
 		return err
 	}
@@ -157,7 +133,7 @@ func (c *Change) readAttributes(path string) error {
 	}
 	defer func() { _ = f.Close() }() // only read
 
-	c.Attributes = map[string][]byte{}
+	c.Attributes, c.IsNoCOW = map[string][]byte{}, btrfs.IsNoCOW(f)
 	return forEachAttribute(f, func(name string, value []byte) error {
 		c.Attributes[name] = slices.Clone(value)
 		return nil
@@ -170,8 +146,19 @@ func ApplyChanges(dir string, changes []Change, fill func(files []string) error)
 	var files []string
 	var needs int64
 	for _, c := range changes {
-		has, err := c.create(dir)
-		if err != nil {
+		if err := CheckRoom(dir, Usage{}); err != nil {
+			return err
+		}
+
+		var has int64
+		err := Below(dir, c.Path, func(path string) (err error) {
+			has, err = c.create(path)
+			if err != nil || !c.IsNoCOW {
+				return err
+			}
+			return SetNoCOW(path)
+		})
+		if err != nil && !c.isMissing(err) {
 			return fmt.Errorf("%s: %w", c.Path, err)
 		}
 		if c.IsFile() {
@@ -179,7 +166,7 @@ func ApplyChanges(dir string, changes []Change, fill func(files []string) error)
 		}
 	}
 
-	if err := checkRoom(dir, needs); err != nil {
+	if err := CheckRoom(dir, Usage{Bytes: needs}); err != nil {
 		return err
 	}
 	if err := fill(files); err != nil {
@@ -187,7 +174,7 @@ func ApplyChanges(dir string, changes []Change, fill func(files []string) error)
 	}
 
 	for _, c := range changes { // last, because all the above changes times
-		if err := c.setMetadata(dir); err != nil {
+		if err := Below(dir, c.Path, c.setMetadata); err != nil && !c.isMissing(err) {
 			return fmt.Errorf("%s: %w", c.Path, err)
 		}
 	}
@@ -195,14 +182,7 @@ func ApplyChanges(dir string, changes []Change, fill func(files []string) error)
 }
 
 // create gives the path its type, and returns the bytes that it has already.
-func (c *Change) create(dir string) (int64, error) {
-	path, err := Below(dir, c.Path)
-	if errors.Is(err, fs.ErrNotExist) && c.Stat == nil {
-		return 0, nil
-	}
-	if err != nil {
-		return 0, err
-	}
+func (c *Change) create(path string) (int64, error) {
 	if c.Path == "." {
 		return 0, nil
 	}
@@ -227,13 +207,9 @@ func (c *Change) create(dir string) (int64, error) {
 	return 0, copyNode(c.Path, path, c.Stat)
 }
 
-func (c *Change) setMetadata(dir string) error {
+func (c *Change) setMetadata(path string) error {
 	if c.Stat == nil {
 		return nil
-	}
-	path, err := Below(dir, c.Path)
-	if err != nil {
-		return err
 	}
 
 	// chmod follows links, and a list could name a path twice.

@@ -17,15 +17,16 @@ import (
 )
 
 // Mark is a moment of a directory. A file that changes after it has a later ctime, so the next pass of a copy need not
-// read the other files. With the zero Mark a pass compares everything, and also after a restart of the machine or a
-// step of its clock.
+// read the other files, unless they were open for writing (isUnsettled). With the zero Mark a pass compares everything,
+// and also after a restart of the machine or a step of its clock.
 type Mark struct {
 	Time   time.Time `json:"time,omitzero"`
 	Boot   string    `json:"boot,omitempty"`
 	Booted time.Time `json:"booted,omitzero"`  // by the wall clock, so a step of that clock changes it
 	Device uint64    `json:"device,omitempty"` // the mark says nothing about other file systems
-	// Directories has the sorted directoryID of each directory. Only ListChanges sets and reads it.
-	Directories []uint64 `json:"directories,omitempty"`
+	// Noted has the directoryID of each directory and the unsettledID of each such file, sorted. Only ListChanges sets and
+	// reads it. It is one list, because a target of an earlier release returns only the fields that it knows.
+	Noted []uint64 `json:"directories,omitempty"`
 	// State is that of the Journal of a mirror, and Paths has the names of large files by inode. Both are for transfers.
 	State string            `json:"state,omitempty"`
 	Paths map[uint64]string `json:"-"`
@@ -112,7 +113,10 @@ func directoryID(path string, stat *syscall.Stat_t) uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-func hasDirectory(sorted []uint64, id uint64) bool {
+// unsettledID identifies a file that the next pass must read again.
+func unsettledID(stat *syscall.Stat_t) uint64 { return stat.Ino }
+
+func isNoted(sorted []uint64, id uint64) bool {
 	_, found := slices.BinarySearch(sorted, id)
 	return found
 }

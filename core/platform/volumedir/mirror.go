@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 )
@@ -28,6 +29,9 @@ type Mirror struct {
 	sources map[string]uint64 // by path: the inode of the directory that the mirror's has come from
 	entries int64             // at the last walk
 
+	unsettled []uint64 // the unsettledID of each such file, sorted
+	isAhead   bool     // during CopyAhead
+
 	watcher  *watcher  // nil: each pass walks
 	suspects suspects  // since the last CopyRest
 	compared time.Time // when all was last walked for compareEvery
@@ -43,6 +47,9 @@ func (m *Mirror) Close() {
 
 // CopyAhead is a pass during which programs may write. It refuses to fill the disk.
 func (m *Mirror) CopyAhead(ctx context.Context) error {
+	m.isAhead = true
+	defer func() { m.isAhead = false }()
+
 	wasLarge := m.isLarge()
 	if err := m.passAhead(ctx); err != nil {
 		return err
@@ -152,7 +159,10 @@ func (m *Mirror) collect() {
 
 // refresh is one pass over some entries.
 func (m *Mirror) refresh(ctx context.Context, only named) error {
-	r := &refresher{since: m.exact.validated(), mirror: m, journal: &m.Journal, only: only, visited: m.sources}
+	r := &refresher{
+		since: m.exact.validated(), known: m.unsettled, isAhead: m.isAhead,
+		mirror: m, journal: &m.Journal, only: only, visited: m.sources,
+	}
 	if only == nil {
 		r.visited = map[string]uint64{}
 	}
@@ -167,7 +177,8 @@ func (m *Mirror) refresh(ctx context.Context, only named) error {
 		return err
 	}
 
-	m.sources, m.Bytes = r.visited, max(0, m.Bytes+r.grown)
+	slices.Sort(r.seen) // a file with a writer is a suspect, so each pass visits it
+	m.sources, m.unsettled, m.Bytes = r.visited, r.seen, max(0, m.Bytes+r.grown)
 	if only == nil {
 		m.Bytes, m.entries = r.sum.Bytes, r.sum.Files+int64(len(r.visited))
 	}
@@ -204,7 +215,7 @@ func (m *Mirror) markOf(path string, since Mark) Mark {
 func (m *Mirror) checkRoom(only named) error {
 	dir := filepath.Dir(m.To)
 	if only != nil || sharesBlocks(m.From, dir) {
-		return checkRoom(dir, 0)
+		return CheckRoom(dir, Usage{})
 	}
 	needs, err := diskUsage(m.From)
 	if err != nil {
@@ -214,5 +225,5 @@ func (m *Mirror) checkRoom(only named) error {
 	if err != nil {
 		return err
 	}
-	return checkRoom(dir, max(0, needs-has))
+	return CheckRoom(dir, needs.Beyond(has))
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
-// directoriesFile is in a partial snapshot between two passes. It has the directoryID of each copied directory.
+// directoriesFile is in a partial snapshot between two passes. It has what the first one has noted.
 const directoriesFile = ".directories"
 
 // Refresh creates a partial snapshot, or brings it up to date. It writes only what differs, and does not sync. Programs
@@ -90,17 +90,19 @@ func (d Dir) refreshVolumes(ctx context.Context, s *core.VolumeSnapshot, to stri
 // refresher is one pass that makes a copy equal to its source. It preserves what copier preserves.
 type refresher struct {
 	since       Mark
-	known, seen []uint64 // the directories of the previous pass, and of this one
+	known, seen []uint64 // like Mark.Noted: of the previous pass, and of this one
 	blocks      blockWriter
 
 	// for a Mirror, which knows its directories itself:
 	mirror  *Mirror
 	journal *Journal
 	only    named
+	isAhead bool              // programs write, and another pass follows
 	visited map[string]uint64 // becomes Mirror.sources
 	grown   int64             // bytes, unless only is nil
 
 	// for the current volume:
+	to    string
 	links map[inode]string // copies of files with several hard links
 	taken map[inode]bool   // copies with several hard links that belong to a file of the source
 	sum   core.VolumeCopy
@@ -110,8 +112,6 @@ func (r *refresher) refreshTree(ctx context.Context, from, to string) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	ctx, stop := watchRoom(ctx, filepath.Dir(to))
-	defer stop()
 
 	root, err := openTree(from)
 	if errors.Is(err, fs.ErrNotExist) && !isPresent(from) { // no instance has created it yet, or the machine is new
@@ -122,8 +122,11 @@ func (r *refresher) refreshTree(ctx context.Context, from, to string) error {
 		return err
 	}
 	defer func() { _ = root.dir.Close() }() // only read
-	r.links, r.taken = map[inode]string{}, map[inode]bool{}
-	return r.refreshEntry(ctx, root, to, Mark{}, r.only)
+
+	r.to, r.links, r.taken = to, map[inode]string{}, map[inode]bool{}
+	return WhileRoomLasts(ctx, filepath.Dir(to), func(ctx context.Context) error {
+		return r.refreshEntry(ctx, root, to, Mark{}, r.only)
+	})
 }
 
 // refreshEntry updates the copy of an entry of any type. since is the mark that is valid in the entry's directory.
@@ -157,7 +160,7 @@ func (r *refresher) remove(from entry, to string) error {
 
 	size := usedBytes(&stat)
 	if r.only != nil && fileType(&stat) == unix.S_IFDIR {
-		size, _ = diskUsage(to) // the next walk corrects it
+		size, _ = Size(to) // the next walk corrects it
 	}
 	r.grown -= size
 	return durable.RemoveTree(to)
@@ -178,7 +181,7 @@ func findCopy(path string, source *syscall.Stat_t) (*syscall.Stat_t, error) {
 	return &stat, nil
 }
 
-// isCurrent reports whether a copy needs no update.
+// isCurrent reports whether the times say that a copy needs no update.
 func isCurrent(copied, source *syscall.Stat_t, since Mark) bool {
 	return copied != nil && since.isAfter(source) && copied.Size == source.Size && copied.Mtim == source.Mtim
 }
@@ -204,11 +207,14 @@ func (r *refresher) refreshDirectory(ctx context.Context, from entry, to string,
 	}
 
 	since := r.since
-	if !r.enter(dir, from, to, stat) || copied == nil {
+	if !r.enter(dir, from, stat) || copied == nil {
 		since, only = Mark{}, nil
 	}
 	if !since.isAfter(stat) {
 		r.journal.note(from.path, copied == nil)
+		if err := copyDirectoryNoCOW(to, dir); err != nil {
+			return err
+		}
 		if copied != nil && only == nil { // else the deleted entries are named
 			if err := r.deleteExtra(ctx, from, dir, to); err != nil {
 				return err
@@ -217,7 +223,9 @@ func (r *refresher) refreshDirectory(ctx context.Context, from entry, to string,
 	}
 
 	err = forEachNamed(ctx, dir, only, func(name string) error {
-		return r.refreshEntry(ctx, from.child(dir, name), filepath.Join(to, name), since, only[name])
+		return Reach(filepath.Join(to, name), func(to string) error {
+			return r.refreshEntry(ctx, from.child(dir, name), to, since, only[name])
+		})
 	})
 	if err != nil {
 		return err
@@ -230,14 +238,14 @@ func (r *refresher) refreshDirectory(ctx context.Context, from entry, to string,
 }
 
 // enter reports whether the copy of a directory has come from that directory, so that ctimes count in it.
-func (r *refresher) enter(dir *os.File, from entry, to string, stat *syscall.Stat_t) bool {
+func (r *refresher) enter(dir *os.File, from entry, stat *syscall.Stat_t) bool {
 	if r.mirror != nil {
 		return r.mirror.enter(dir, from.path, stat)
 	}
 
-	id := directoryID(to, stat)
+	id := directoryID(filepath.Join(r.to, from.path), stat)
 	r.seen = append(r.seen, id)
-	return hasDirectory(r.known, id)
+	return isNoted(r.known, id)
 }
 
 // deleteExtra deletes the entries of a copied directory that its source does not have.
@@ -266,6 +274,10 @@ func (r *refresher) refreshFile(ctx context.Context, from entry, to string, stat
 	}
 
 	since = r.mirror.markOf(from.path, since)
+	if isCurrent(copied, stat, since) && r.hasLateWrite(ctx, from, to, *stat) {
+		since = Mark{}
+	}
+
 	if isLinked := stat.Nlink > 1 || copied != nil && copied.Nlink > 1; isLinked {
 		if !isCurrent(copied, stat, since) || copied.Nlink > stat.Nlink {
 			r.journal.forget()
@@ -279,7 +291,7 @@ func (r *refresher) refreshFile(ctx context.Context, from entry, to string, stat
 
 	if first, linked := r.links[inode{stat.Dev, stat.Ino}]; linked && stat.Nlink > 1 {
 		r.sum.Files++
-		return r.replaceLink(first, to, copied)
+		return Reach(first, func(first string) error { return r.replaceLink(first, to, copied) })
 	}
 	if copied != nil && copied.Nlink > 1 {
 		id := inode{copied.Dev, copied.Ino}
@@ -303,11 +315,37 @@ func (r *refresher) refreshFile(ctx context.Context, from entry, to string, stat
 		r.grown += usedBytes(stat) - usedBytes(copied)
 	}
 	if stat.Nlink > 1 {
-		r.links[inode{stat.Dev, stat.Ino}] = to
+		r.links[inode{stat.Dev, stat.Ino}] = filepath.Join(r.to, from.path)
 	}
 	r.sum.Files++
 	r.sum.Bytes += usedBytes(stat)
 	return nil
+}
+
+// hasLateWrite compares a file with its copy, if it was unsettled when a pass last read it.
+func (r *refresher) hasLateWrite(ctx context.Context, from entry, to string, stat syscall.Stat_t) bool {
+	if !isNoted(r.known, unsettledID(&stat)) {
+		return false
+	}
+	source, err := from.open(&stat)
+	if err != nil {
+		return true // writeFile reports it
+	}
+	defer func() { _ = source.Close() }() // only read
+
+	if mayHaveWriter(source) {
+		r.seen = append(r.seen, unsettledID(&stat))
+		if r.isAhead { // the last pass must read it anyway
+			return false
+		}
+	}
+
+	copied, err := os.Open(to)
+	if err != nil {
+		return true
+	}
+	defer func() { _ = copied.Close() }() // only read
+	return !r.blocks.isEqual(ctx, copied, source, stat.Size)
 }
 
 // replaceLink makes to a hard link of first. copied describes to, if that exists.
@@ -343,15 +381,34 @@ func (r *refresher) writeFile(ctx context.Context, from entry, to string, stat *
 	if err != nil {
 		return err
 	}
-	if exists {
-		err = r.blocks.update(ctx, file, source, stat.Size)
-	} else {
-		_, err = copyData(ctx, file, source)
-	}
+	err = r.writeContent(ctx, file, source, stat, exists)
 	if err := errors.Join(err, file.Close()); err != nil {
 		return fmt.Errorf("copy %s: %w", from.path, err)
 	}
 	return replaceMetadata(to, stat, source)
+}
+
+func (r *refresher) writeContent(ctx context.Context, to, from *os.File, stat *syscall.Stat_t, exists bool) error {
+	if err := copyNoCOW(to, from); err != nil {
+		return err
+	}
+	if err := to.Truncate(stat.Size); err != nil {
+		return err
+	}
+
+	// The kernel waits for all writes that have begun before it shares blocks.
+	if unix.IoctlFileClone(int(to.Fd()), int(from.Fd())) == nil {
+		return nil
+	}
+
+	if isUnsettled(from, stat) {
+		r.seen = append(r.seen, unsettledID(stat))
+	}
+	if exists {
+		return r.blocks.update(ctx, to, from, stat.Size)
+	}
+	_, err := copyData(ctx, to, from)
+	return err
 }
 
 // refreshSpecial updates the copy of a symbolic link, a named pipe or a device.

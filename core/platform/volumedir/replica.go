@@ -81,12 +81,8 @@ func (s Slots) KeepOnly(ctx context.Context, slots ...string) error {
 	}
 	entries, err := os.ReadDir(string(s))
 	for _, entry := range entries {
-		switch path := s.Path(entry.Name()); {
-		case slices.Contains(slots, entry.Name()):
-		case btrfs.IsSubvolume(path):
-			err = errors.Join(err, btrfs.Delete(ctx, path))
-		default:
-			err = errors.Join(err, durable.RemoveTree(path))
+		if !slices.Contains(slots, entry.Name()) {
+			err = errors.Join(err, removeData(ctx, s.Path(entry.Name())))
 		}
 	}
 	return err
@@ -104,6 +100,9 @@ func (s Slots) Delete(ctx context.Context) error {
 
 // Copy creates a slot from another one.
 func (s Slots) Copy(ctx context.Context, from, to string) error {
+	if err := checkSpace(string(s), s.Path(from)); err != nil {
+		return err
+	}
 	_, err := copyTree(ctx, s.Path(from), s.Path(to), false)
 	return err
 }
@@ -117,7 +116,7 @@ func (s Slots) CreateEmpty(slot string, mode fs.FileMode) error {
 }
 
 // CheckRoom returns an error if the file system has too little free space for more bytes.
-func (s Slots) CheckRoom(needs int64) error { return checkRoom(string(s), needs) }
+func (s Slots) CheckRoom(needs int64) error { return CheckRoom(string(s), Usage{Bytes: needs}) }
 
 // Sync writes all slots to the disk.
 func (s Slots) Sync() error { return syncAll(string(s)) }
@@ -188,7 +187,7 @@ func (d Dir) promote(v *core.Volume) error {
 		switch {
 		case isPresent(to): // it was vacant when the copy was reserved, so this is done
 			return nil
-		case btrfs.IsSubvolume(from):
+		case btrfs.IsSubvolume(from) && isReadOnly(from): // a former volume may have subvolumes, which a clone would lack
 			clone := filepath.Join(filepath.Dir(from), "clone-"+rand.Text()) // after a crash, it is deleted as a slot
 			if err := btrfs.Clone(context.Background(), from, clone); err != nil {
 				return err
@@ -242,6 +241,10 @@ func (d Dir) MakeSubvolume(ctx context.Context, dir string) error {
 	if err != nil || info.Mode()&fs.ModeSymlink != 0 || !btrfs.IsUsable(dir) || btrfs.IsSubvolume(dir) {
 		return err
 	}
+	if err := checkNotNested(dir); err != nil {
+		return err
+	}
+
 	staging := filepath.Join(filepath.Dir(dir), restorePrefix+"subvolume") // DeletePartial finds it after a crash
 	err = errors.Join(durable.RemoveTree(staging), btrfs.Create(ctx, staging))
 	if err == nil {

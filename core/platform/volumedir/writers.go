@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -70,11 +71,27 @@ func (s *writerSearch) visit(ctx context.Context, e entry, only named) error {
 	})
 }
 
-// probe asks for a lease for reading, which the kernel refuses while anything can write to the file.
+// mayHaveWriter asks for a lease for reading, which the kernel refuses while anything can write to the file.
+func mayHaveWriter(f *os.File) bool {
+	if _, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_RDLCK); err != nil {
+		return true
+	}
+	_, _ = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_UNLCK) // closing the file ends it, too
+	return false
+}
+
+// isUnsettled reports whether the content of a file can still change without a new ctime or size. The kernel sets the
+// ctime when a write begins, and neither a sync nor a freeze waits for asynchronous direct I/O. A pass must ask before
+// it reads the file, and the next pass must read it again.
+func isUnsettled(f *os.File, stat *syscall.Stat_t) bool {
+	isBusy := time.Since(time.Unix(stat.Ctim.Unix())) < markMargin // a lease could disturb its program
+	return stat.Size > 0 && (isBusy || mayHaveWriter(f))
+}
+
+// probe keeps a file as a suspect if it has a writer.
 func (s *writerSearch) probe(f *os.File, path string) error {
-	if _, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_RDLCK); err == nil {
-		_, err = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_UNLCK)
-		return err
+	if !mayHaveWriter(f) {
+		return nil
 	}
 
 	h, err := handleOf(f)
