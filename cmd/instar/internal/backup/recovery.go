@@ -231,6 +231,7 @@ func (u commands) recovery(c *cli.Context, api *client.Client, v *core.RecoveryV
 		u.Say("  check instar token list, and revoke them again: instar token revoke NAME\n")
 	}
 	u.printLeftToDo(v)
+	u.sayPausedTargets(c.Context, api)
 	u.sayNotRestored(c, api)
 	switch {
 	case !v.Moved.IsZero():
@@ -342,13 +343,7 @@ func (u commands) approve(c *cli.Context, api *client.Client, view *core.Recover
 	if err != nil {
 		return err
 	}
-	ended := follow.Progress(func(ctx context.Context) (string, error) {
-		_, err := api.Recovery(ctx)
-		if core.IsNotFound(err) {
-			return "", nil
-		}
-		return "missing instances are being created, and the traffic moves to the restored revisions", err
-	})
+	ended := follow.Recovery(api)
 	if how.DestroyUnknown {
 		ended = follow.All(ended, unknownStopped(api))
 	}
