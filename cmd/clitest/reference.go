@@ -19,7 +19,7 @@ func Reference(app *cli.App) string {
 	}
 	var rows []string
 	for _, c := range visible(app.Commands) {
-		rows = append(rows, indexRow(app.Name+" "+c.Name, c))
+		rows = append(rows, generated.Row(linkTo(app.Name+" "+c.Name, c), generated.Text(c.Usage)))
 	}
 	page.WriteString(generated.Table(rows, "command", "what it does"))
 	fmt.Fprintf(&page, "## %s\n\n", app.Name)
@@ -41,8 +41,8 @@ func visible(commands []*cli.Command) []*cli.Command {
 	return slices.DeleteFunc(slices.Clone(commands), func(c *cli.Command) bool { return c.Hidden })
 }
 
-func indexRow(path string, c *cli.Command) string {
-	return generated.Row(fmt.Sprintf("[%#q](%s)", c.Name, generated.Anchor(path)), generated.Text(c.Usage))
+func linkTo(path string, c *cli.Command) string {
+	return fmt.Sprintf("[%#q](%s)", c.Name, generated.Anchor(path))
 }
 
 func (r *reference) writeCommand(heading, path string, c *cli.Command) {
@@ -64,11 +64,16 @@ func (r *reference) writeCommand(heading, path string, c *cli.Command) {
 		flags = slices.DeleteFunc(slices.Clone(flags), r.isGlobal)
 	}
 	r.writeFlags(flags)
-	var rows []string
+
+	// Only links: what each subcommand does follows right below.
+	var links []string
 	for _, sub := range visible(c.Subcommands) {
-		rows = append(rows, indexRow(path+" "+sub.Name, sub))
+		links = append(links, linkTo(path+" "+sub.Name, sub))
 	}
-	r.WriteString(generated.Table(rows, "command", "what it does"))
+	if len(links) > 0 {
+		fmt.Fprintf(r, "Commands: %s.\n\n", strings.Join(links, ", "))
+	}
+
 	for _, sub := range visible(c.Subcommands) {
 		r.writeCommand(heading+"#", path+" "+sub.Name, sub)
 	}

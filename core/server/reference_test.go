@@ -20,6 +20,8 @@ import (
 type apiDocument struct {
 	Paths      map[string]map[string]documentedOperation
 	Components struct{ Schemas map[string]schema }
+
+	listedAt map[string]string // for each type of answer, the operation that lists its fields
 }
 
 type documentedOperation struct {
@@ -68,7 +70,7 @@ func TestOpenAPIDocument(t *testing.T) {
 }
 
 func TestReferenceIsCurrent(t *testing.T) {
-	var d apiDocument
+	d := apiDocument{listedAt: map[string]string{}}
 	if err := json.Unmarshal(currentDocument(t), &d); err != nil {
 		t.Fatal(err)
 	}
@@ -132,7 +134,7 @@ func (d *apiDocument) describe(r *route.Route) string {
 			rows = append(rows, body.Properties[name].row(name, "body", slices.Contains(body.Required, name)))
 		}
 	}
-	return text + "\n\n" + generated.Table(rows, "name", "in", "type", "meaning") + d.describeAnswer(o)
+	return text + "\n\n" + generated.Table(rows, "name", "in", "type", "meaning") + d.describeAnswer(r.ID, o)
 }
 
 // isCommon reports whether a parameter with a common name also has the common meaning.
@@ -156,7 +158,7 @@ func describeRoles(roles route.Roles) string {
 	return "I" + strings.TrimPrefix(roles.Needs(), "i") + "."
 }
 
-func (d *apiDocument) describeAnswer(o documentedOperation) string {
+func (d *apiDocument) describeAnswer(id string, o documentedOperation) string {
 	status := slices.Min(slices.Collect(maps.Keys(o.Responses)))
 	text, answers := "Answer: "+status, o.Responses[status].Content
 	for _, mediaType := range slices.Sorted(maps.Keys(answers)) {
@@ -167,16 +169,26 @@ func (d *apiDocument) describeAnswer(o documentedOperation) string {
 		answer := answers[mediaType].Schema
 		fields := d.resolve(answer).Properties
 		if items, isPage := fields["items"]; isPage && strings.HasPrefix(path.Base(answer.Ref), "Page") {
-			text += ", a page of " + items.Items.typeName()
-			fields = d.resolve(*items.Items).Properties
+			text += ", a page of " + d.describeType(id, *items.Items)
 		} else {
-			text += ", " + answer.typeName()
-		}
-		if len(fields) > 0 {
-			text += " with `" + strings.Join(slices.Sorted(maps.Keys(fields)), "`, `") + "`"
+			text += ", " + d.describeType(id, answer)
 		}
 	}
 	return text + ".\n\n"
+}
+
+// describeType lists the fields of a type at the first operation that returns it. Later ones link there.
+func (d *apiDocument) describeType(id string, s schema) string {
+	fields := d.resolve(s).Properties
+	if len(fields) == 0 {
+		return s.typeName()
+	}
+	if first, isListed := d.listedAt[s.Ref]; isListed && s.Ref != "" {
+		return fmt.Sprintf("[%s](%s)", s.typeName(), generated.Anchor(first))
+	}
+
+	d.listedAt[s.Ref] = id
+	return s.typeName() + " with `" + strings.Join(slices.Sorted(maps.Keys(fields)), "`, `") + "`"
 }
 
 func (d *apiDocument) resolve(s schema) schema {

@@ -18,7 +18,7 @@ import (
 
 func (u commands) backupCommand() *cli.Command {
 	return &cli.Command{
-		Name: "backup", Usage: "everything in a restic repository: init, schedule, create, restore, …",
+		Name: "backup", Usage: "backups of the cluster and its volumes: init, schedule, create, restore, …",
 		Subcommands: slices.Concat(u.backupSetupCommands(), []*cli.Command{
 			{
 				Name: "create", Usage: "make a backup now; the exit code is 1 if it lacks something",

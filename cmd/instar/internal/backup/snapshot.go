@@ -37,7 +37,7 @@ func (u commands) snapshotCommand() *cli.Command {
 	}
 	keepFor := &cli.DurationFlag{Name: "keep-for", Usage: "keep snapshots that are younger, for example 720h"}
 	return &cli.Command{
-		Name: "snapshot", Usage: "backups of the cluster: save, restore, verify, drill, schedule, …",
+		Name: "snapshot", Usage: "files with the cluster's state, by default without volumes: save, restore, …",
 		Subcommands: []*cli.Command{
 			{
 				Name: "save", Usage: "save a snapshot of the current state", ArgsUsage: "[FILE]",
