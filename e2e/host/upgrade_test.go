@@ -12,7 +12,7 @@ import (
 )
 
 // lastRelease is the newest release in the changelog.
-const lastRelease = "9bf5c0b1"
+const lastRelease = "717ae884"
 
 // TestUpgradeOfACluster upgrades three machines from the last release while clients call all of them: with a package
 // whose instard does not start, with one whose proxy does not, and with this version. No request fails.

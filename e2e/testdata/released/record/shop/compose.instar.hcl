@@ -1,0 +1,7 @@
+service "shop-web" {
+  rollout { bake = "0s" }
+}
+
+service "shop-db" {
+  rollout { bake = "0s" }
+}
