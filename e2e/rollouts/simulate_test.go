@@ -2,6 +2,7 @@ package rollouts
 
 import (
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/instarhq/instar/e2e/harness"
@@ -25,11 +26,6 @@ func TestBadDaysOfTheRandomOperator(t *testing.T) {
 	replayHistories(t, "simulate/testdata/bad-days/*.txtar")
 }
 
-// failingSteps has, by history, the number of its commands that must fail.
-var failingSteps = map[string]int{
-	"volume-newer-than-backups.txtar": 1, // the backup beside the lost node is incomplete
-}
-
 func replayHistories(t *testing.T, pattern string) {
 	need.Root(t)
 	witness := t.TempDir()
@@ -46,8 +42,12 @@ func replayHistories(t *testing.T, pattern string) {
 			harness.FailOn(t, err)
 			config := simulate.Config{Bin: harness.Built.Bin, Witness: witness, CommandLimit: harness.Patience, Out: t.Output()}
 			outcome, err := simulate.Play(t.Context(), config, history)
-			if err != nil || len(outcome.Succeeded) != len(history.Steps)-failingSteps[filepath.Base(file)] {
-				t.Errorf("%d steps have succeeded: %v\n%s", len(outcome.Succeeded), err, outcome.Logs)
+
+			mustFail := func(s simulate.Step) bool { return s.MustFail }
+			want := slices.DeleteFunc(history.Steps, mustFail)
+			isAsMarked := len(outcome.Succeeded) == len(want) && !slices.ContainsFunc(outcome.Succeeded, mustFail)
+			if err != nil || !isAsMarked {
+				t.Errorf("these steps have succeeded: %q, want %q: %v\n%s", outcome.Succeeded, want, err, outcome.Logs)
 			}
 		})
 	}

@@ -20,6 +20,7 @@ import (
 //
 // "<" gives standard input, ">" keeps the name that the command prints, and "&" does not wait for its end. A step with
 // a variable that is not set is skipped. The lines "bad day" and "slow copies" set the fields below.
+// In a history that a test replays, "!" before a step says that it must fail. All others must succeed.
 type History struct {
 	Nodes int
 	Steps []Step
@@ -36,13 +37,18 @@ type Step struct {
 	Input      string
 	Keep       string // the variable
 	Background bool
+	MustFail   bool
 }
 
 var stepPattern = regexp.MustCompile(`^(?:(admin|shop|blog)@(n[1-3]) instar )?(.+?)(?: < (\S+))?(?: > \$(\w+))?( &)?$`)
 
 func parseStep(line string) Step {
+	line, mustFail := strings.CutPrefix(line, "! ")
 	m := stepPattern.FindStringSubmatch(strings.Join(strings.Fields(line), " "))
-	return Step{Who: m[1], Node: m[2], Words: strings.Fields(m[3]), Input: m[4], Keep: m[5], Background: m[6] != ""}
+	return Step{
+		Who: m[1], Node: m[2], Words: strings.Fields(m[3]), Input: m[4], Keep: m[5], Background: m[6] != "",
+		MustFail: mustFail,
+	}
 }
 
 func (s Step) String() string {
@@ -58,6 +64,9 @@ func (s Step) String() string {
 	}
 	if s.Background {
 		line += " &"
+	}
+	if s.MustFail {
+		line = "! " + line
 	}
 	return line
 }

@@ -32,6 +32,7 @@ type player struct {
 	Outcome
 	judge     *judge
 	custody   custody
+	untried   untried
 	isBadDay  bool
 	backups   map[string]string // by the name of a complete one: its variable
 	out       io.Writer
@@ -177,9 +178,11 @@ func (p *player) typeCommand(ctx context.Context, s, typed Step) (*claim, error)
 	}
 	delete(p.judge.data[db].saved, newestBackup)
 	p.lookAround(ctx, at, typed)
+	p.untried.begin(s)
 	p.promise(&claim{judge: p.judge, Step: s})
 	for _, other := range p.running { // it may take effect after this one
 		p.promise(&claim{judge: p.judge, Step: other.Step})
+		p.untried.begin(other.Step)
 	}
 	if s.Background {
 		begun := command{s, make(chan result, 1)}
@@ -254,6 +257,7 @@ func (p *player) finish(s Step, r result, isAlone bool) (*claim, error) {
 		p.variables[s.Keep] = printed.Name
 	}
 	p.Succeeded = append(p.Succeeded, s)
+	p.untried.succeed(s)
 	p.promise(c)
 	return c, c.broken
 }

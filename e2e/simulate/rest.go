@@ -86,8 +86,7 @@ func (p *player) findUnrest(ctx context.Context) error {
 // wasBrokenUnseen reports whether the status quotes a program that the operator has told to fail, and that no rollout
 // could try, because the service was scaled to 0.
 func (p *player) wasBrokenUnseen(status *core.Status, service string) bool {
-	stopsIt := func(s Step) bool { return s.has("scale") && s.has(service) && s.has("0") }
-	return slices.ContainsFunc(p.Succeeded, stopsIt) && slices.ContainsFunc(status.Risks, func(r core.Risk) bool {
+	return slices.Contains(p.untried.broken, service) && slices.ContainsFunc(status.Risks, func(r core.Risk) bool {
 		return r.Code == core.ProblemCrashLoop && r.Service == service && r.Cause != nil &&
 			strings.Contains(strings.Join(r.Cause.Logs, "\n"), "cannot start, as declared")
 	})
