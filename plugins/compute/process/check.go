@@ -25,7 +25,7 @@ func (t *target) CheckWorkload(_ context.Context, spec sdk.InstanceSpec) error {
 		first := settings.UIDRange.first
 		return checkPorts(spec.Ports, &first)
 	}
-	uid, _, _, err := t.chooseUser("", cfg.User, -1)
+	uid, _, _, err := t.chooseUser(&sdk.InstanceSpec{}, cfg.User)
 	if err != nil {
 		return err
 	}

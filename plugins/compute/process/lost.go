@@ -212,7 +212,7 @@ func (t *target) lostRecord(c candidate, cluster string) record {
 	if os.Geteuid() == 0 {
 		rec.Plan.UID, rec.Plan.GID = &c.uid, &c.uid
 		within := t.settings().UIDRange
-		rec.OwnUser = c.uid >= within.first && c.uid <= within.last
+		rec.OwnUser = within.has(c.uid) && !t.users.mayBeKept(rec.Service, within, c.uid)
 	}
 	return rec
 }

@@ -39,7 +39,7 @@ func (t *target) decideRecord(spec sdk.InstanceSpec, cfg workloadConfig) (_ reco
 		Address: string(t.settings().Address), Resources: spec.Resources, Grace: spec.Grace,
 		StopSignal: int(cfg.StopSignal), LogBytes: cfg.LogBytes,
 	}
-	rec.Plan.UID, rec.Plan.GID, rec.OwnUser, err = t.chooseUser(spec.ID, cfg.User, ownerOfVolumes(spec.Volumes))
+	rec.Plan.UID, rec.Plan.GID, rec.OwnUser, err = t.chooseUser(&spec, cfg.User)
 	if err != nil {
 		return record{}, err
 	}

@@ -104,6 +104,9 @@ func openTarget(
 		t.secrets = nil
 	}
 	t.reconfigure(cfg)
+	if err := t.users.loadKept(filepath.Join(dir, keptUsersFile)); err != nil {
+		t.logger.Warn("cannot read the users of services; they get those that follow from their names", "error", err)
+	}
 	if err := t.restoreInstances(req.Cluster); err != nil {
 		return t, err
 	}

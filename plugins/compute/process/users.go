@@ -12,7 +12,7 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// users assigns a unique user id to every instance.
+// users assigns a unique user id to every instance, unless its service keeps one (users_kept.go).
 //
 // With a shared account, instances could signal and trace each other, and read each other's environment and files. With
 // unique ids the kernel isolates them, and the id identifies all processes of an instance.
@@ -21,6 +21,10 @@ type users struct {
 	within idRange
 	next   int
 	owners map[int]string
+
+	keeping sync.Mutex
+	kept    map[string]int // by service
+	file    string         // that has kept
 }
 
 // assign assigns an id that was not used recently.
@@ -46,7 +50,7 @@ func (u *users) assign(owner string) (int, error) {
 func (u *users) claim(owner string, id int) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if id < u.within.first || id > u.within.last || u.owners[id] != "" {
+	if !u.within.has(id) || u.owners[id] != "" {
 		return false
 	}
 	u.owners[id] = owner
@@ -77,8 +81,8 @@ func (u *users) release(owner string, id int) {
 }
 
 // chooseUser returns the user and group of an instance, or nil for those of the driver. own is true if the id was
-// assigned to this instance alone. usual is the preferred id, or -1.
-func (t *target) chooseUser(id, asked string, usual int) (uid, gid *int, own bool, err error) {
+// assigned to this instance alone.
+func (t *target) chooseUser(spec *sdk.InstanceSpec, asked string) (uid, gid *int, own bool, err error) {
 	cfg := t.settings()
 	if asked != "" && asked != cfg.User && !slices.Contains(cfg.AllowedUsers, asked) {
 		return nil, nil, false, sdk.InvalidConfig("user",
@@ -102,11 +106,17 @@ func (t *target) chooseUser(id, asked string, usual int) (uid, gid *int, own boo
 		}
 		return &u, &g, false, nil
 	}
-	if t.users.claim(id, usual) {
+
+	usual := ownerOfVolumes(spec.Volumes)
+	if needsKeptUser(spec.Volumes) {
+		n, err := t.users.keep(spec.Service, cfg.UIDRange, usual)
+		return &n, &n, false, err
+	}
+	if t.users.claim(spec.ID, usual) {
 		g := usual
 		return &usual, &g, true, nil
 	}
-	n, err := t.users.assign(id)
+	n, err := t.users.assign(spec.ID)
 	if err != nil {
 		return nil, nil, false, err
 	}
