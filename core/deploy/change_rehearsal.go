@@ -9,8 +9,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// Pin is Preview, and also returns the set with its artifacts pinned.
-func (e *Engine) Pin(ctx context.Context, c Change) (set core.Set, plan core.Plan, err error) {
+// Pin is Preview, and also returns the set with its artifacts pinned. inspect sees the planned state.
+func (e *Engine) Pin(ctx context.Context, c Change, inspect func(*state.Tx)) (set core.Set, plan core.Plan, err error) {
 	c, err = e.complete(ctx, c, true)
 	if err != nil {
 		return set, plan, err
@@ -26,7 +26,10 @@ func (e *Engine) Pin(ctx context.Context, c Change) (set core.Set, plan core.Pla
 	}
 
 	a := &attempt{Change: c, engine: e, onlyPlan: true}
-	err = e.state.Rehearse(func(tx *state.Tx) error { return a.runIn(ctx, tx) })
+	err = e.state.Rehearse(func(tx *state.Tx) error {
+		defer inspect(tx)
+		return a.runIn(ctx, tx)
+	})
 	return set, a.plan, err
 }
 
@@ -38,7 +41,8 @@ func (e *Engine) SubmitPinned(ctx context.Context, c Change) (core.Applied, erro
 		d := &a.Set.Services[i]
 		d.Spec = spec.Complete(&d.Spec, e.schemas)
 	}
-	if err := sealValues(ctx, a); err != nil {
+	a.warnings = map[string][]string{}
+	if err := a.run(ctx, stage{findOutsideData, sealValues}); err != nil {
 		return core.Applied{}, err
 	}
 

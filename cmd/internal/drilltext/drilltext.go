@@ -11,7 +11,7 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// Write writes a line for each service, and the last lines of the programs that have failed. r may be nil.
+// Write writes a line for each service and remark, and the last lines of failed programs. r may be nil.
 func Write(w io.Writer, r *core.DrillReport) {
 	if r == nil || r.Restore == 0 {
 		return
@@ -31,7 +31,13 @@ func Write(w io.Writer, r *core.DrillReport) {
 
 func writeServices(w io.Writer, all []core.ServiceDrill) {
 	for _, s := range all {
+		remarks := s.Notes
+		s.Notes = nil
 		fmt.Fprintf(w, "  %s: %s\n", s.Service, printable(s.Text()))
+		for _, remark := range remarks {
+			fmt.Fprintf(w, "    remark: %s\n", printable(remark))
+		}
+
 		if s.Failure == nil {
 			continue
 		}

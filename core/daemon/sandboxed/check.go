@@ -30,6 +30,7 @@ func (r *run) examine(
 	}
 	for _, s := range plan.Open() {
 		say("checking " + s.Service)
+		r.notePrograms(all[s.Service])
 		r.runSmokeChecks(ctx, all[s.Service])
 		r.runTasks(ctx, s)
 	}

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/instarhq/instar/core/platform/unsaved"
 )
 
 const (
@@ -20,8 +22,6 @@ const (
 	engineSocket = "/var/run/docker.sock"
 	engineLimit  = 3 * time.Minute // for its start
 )
-
-var builtInNetworks = []string{"bridge", "host", "none"}
 
 // startEngine starts a private dockerd with some networks. It ignores the configuration of the machine's.
 func startEngine(ctx context.Context, dir string, networks []string) error {
@@ -54,7 +54,7 @@ func startEngine(ctx context.Context, dir string, networks []string) error {
 	}
 
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(networks))) {
-		if slices.Contains(builtInNetworks, name) {
+		if slices.Contains(unsaved.BuiltInNetworks, name) {
 			continue
 		}
 		if err := askEngine(ctx, http.MethodPost, "/networks/create", fmt.Sprintf(`{"Name":%q}`, name)); err != nil {

@@ -118,9 +118,9 @@ func addAddresses(ctx context.Context, specs []core.Spec) error {
 	addresses := map[netip.Addr]bool{}
 	for _, s := range specs {
 		for _, route := range s.Routes {
-			listen, _ := netip.ParseAddrPort(route.Listen) // it may have no host
-			if listen.Addr().IsGlobalUnicast() {
-				addresses[listen.Addr()] = true
+			address, isAdded := drill.AddedAddress(&route)
+			if isAdded {
+				addresses[address] = true
 			}
 		}
 	}

@@ -40,9 +40,7 @@ func (r *run) rehearse(ctx context.Context, running []string) error {
 	}
 
 	began := time.Now()
-	admin := identity.WithCaller(ctx, identity.Caller{Principal: drill.Meta.Principal, Role: core.AccessAdmin})
-	change := deploy.Change{Meta: drill.Meta.WithVerb(core.VerbServiceApply), Set: set, Reason: "rehearsal"}
-	applied, err := r.Engine.SubmitPinned(admin, change)
+	applied, err := r.Engine.SubmitPinned(asAdmin(ctx), changeOf(set))
 	if err != nil {
 		return errOldBackup(err.Error())
 	}
@@ -55,12 +53,12 @@ func (r *run) rehearse(ctx context.Context, running []string) error {
 		return err
 	}
 
-	began = time.Now()
+	began, r.changed = time.Now(), drill.Plan{}
 	rollbacks, err := r.rollBack(ctx, applied.Rollouts)
 	if err != nil {
 		return fmt.Errorf("the change works, but there is no way back: %w", err)
 	}
-	if len(rollbacks) == 0 {
+	if len(rollbacks)+len(r.changed) == 0 {
 		return nil
 	}
 	running = slices.DeleteFunc(running, func(name string) bool { return r.plan[name] == nil }) // the new ones
@@ -88,6 +86,36 @@ func (r *run) checkBackupFits() error {
 	return nil
 }
 
+// planned returns what the change does to a service in production.
+func (r *run) planned(service string) core.ServicePlan {
+	all := r.Change.Plan.Services
+	return all[slices.IndexFunc(all, func(p core.ServicePlan) bool { return p.Service == service })]
+}
+
+// declare chooses the services of a change that the sandbox can run.
+func (r *run) declare(v *state.View) error {
+	if r.Change == nil {
+		return nil
+	}
+
+	r.changed = drill.Plan{}
+	for _, d := range r.Change.Set.Services {
+		if drill.WhyUntestable(&d.Spec) != "" {
+			continue
+		}
+
+		planned := r.planned(d.Name)
+		switch declared, s := r.Declare(v, d, planned.Count); {
+		case s.IsOpen():
+			r.declared, r.changed[d.Name] = append(r.declared, declared), s
+		case planned.Action != core.ActionNone:
+			return core.Errorf(core.CodeUnsupported, "service %q cannot be rehearsed: %s", d.Name, s.Failure.Message).
+				WithHint("rehearse the other services without it")
+		}
+	}
+	return nil
+}
+
 // tamedSet returns the part of the change that the sandbox can run; for a drill, nothing.
 func (r *run) tamedSet(plan drill.Plan) core.Set {
 	if r.Change == nil {
@@ -96,22 +124,24 @@ func (r *run) tamedSet(plan drill.Plan) core.Set {
 
 	set := r.Change.Set
 	set.Services, set.Addresses = nil, nil
-	for _, d := range r.Change.Set.Services {
-		i := slices.IndexFunc(r.Change.Plan.Services, func(p core.ServicePlan) bool { return p.Service == d.Name })
-		planned := r.Change.Plan.Services[i]
+	for _, d := range r.declared {
 		isAbsent := plan[d.Name] != nil && !plan[d.Name].IsOpen()
-		if drill.WhyUntestable(&d.Spec) != "" || isAbsent && planned.Action == core.ActionNone {
+		if isAbsent && r.planned(d.Name).Action == core.ActionNone {
 			continue
 		}
 
-		d.Count, d.KeepCount = min(planned.Count, 1), false
-		if d.Scale != nil || d.Spec.EveryNode {
-			d.Count = 1
-		}
-		d.Spec, d.Scale, d.Patch, d.Adopt = plan.TameSpec(d.Spec, r.users[d.Name]), nil, nil, nil
+		d.Spec = plan.TameSpec(d.Spec, r.users[d.Name])
 		set.Services = append(set.Services, d)
 	}
 	return set
+}
+
+func asAdmin(ctx context.Context) context.Context {
+	return identity.WithCaller(ctx, identity.Caller{Principal: drill.Meta.Principal, Role: core.AccessAdmin})
+}
+
+func changeOf(set core.Set) deploy.Change {
+	return deploy.Change{Meta: drill.Meta.WithVerb(core.VerbServiceApply), Set: set, Reason: "rehearsal"}
 }
 
 func (r *run) importArtifacts(ctx context.Context, set *core.Set) error {
@@ -169,7 +199,10 @@ func inspectRollouts(v *state.View, ids []string) (doing []string, failed []core
 			Failure: cmp.Or(rollout.Failure, &core.Failure{Message: cmp.Or(rollout.AbortAsked, rollout.Phase.String())}),
 		}
 
-		switch {
+		switch task := failedRollbackTask(v, id); {
+		case task != nil && rollout.Kind == core.RolloutRollback:
+			asFailed.Failure = task
+			failed = append(failed, asFailed)
 		case rollout.AbortAsked != "" || rollout.Phase > core.RolloutSucceeded:
 			failed = append(failed, asFailed)
 		case rollout.Phase != core.RolloutSucceeded:
@@ -187,6 +220,18 @@ func inspectRollouts(v *state.View, ids []string) (doing []string, failed []core
 	return doing, failed
 }
 
+// failedRollbackTask returns the failure of a task on_rollback, or nil. Its rollout succeeds all the same.
+func failedRollbackTask(v *state.View, rollout string) *core.Failure {
+	for _, run := range state.TaskRuns.All(v) {
+		hasFailed := run.State.Over() && run.State != core.TaskSucceeded
+		if hasFailed && run.Rollout == rollout && run.When == core.TaskOnRollback {
+			result := run.Result()
+			return &core.Failure{Message: "task " + run.Task + ": " + result.Message, Logs: result.Logs}
+		}
+	}
+	return nil
+}
+
 // currentPlan returns a plan with the revisions that serve now. The other services of the drill stay untested.
 func (r *run) currentPlan(services []string) drill.Plan {
 	plan, v := drill.Plan{}, r.State.View()
@@ -198,9 +243,8 @@ func (r *run) currentPlan(services []string) drill.Plan {
 		revision, _ := state.Revisions.Get(v, core.RevisionID(name, svc.Active))
 		s := &drill.Service{ServiceDrill: core.ServiceDrill{Service: name, Revision: svc.Active}, Spec: revision.Spec}
 		s.IsEmpty = r.plan[name] != nil && r.plan[name].IsEmpty
-		if r.plan[name] == nil && len(s.Spec.Volumes) > 0 {
-			s.Note("it is new, so no backup has data of its own")
-		}
+		described := cmp.Or(r.changed[name], r.plan[name])
+		s.Notes, s.Borrowed = slices.Clone(described.Notes), described.Borrowed
 		if svc.Count == 0 {
 			s.Skip("it is scaled to 0")
 		}
@@ -222,9 +266,12 @@ func (r *run) rollBack(ctx context.Context, rollouts []string) (begun []string, 
 		}
 
 		var applied core.Applied
-		if e := rollout.Environment; e != nil {
-			applied, err = r.api.RollbackEnvironment(ctx, client.Write{}, e.Name)
-		} else {
+		switch old, hasAdopted := r.withAdoptedVolumes(&rollout, rollouts); {
+		case hasAdopted:
+			applied, err = r.Engine.SubmitPinned(asAdmin(ctx), changeOf(old))
+		case rollout.Environment != nil:
+			applied, err = r.api.RollbackEnvironment(ctx, client.Write{}, rollout.Environment.Name)
+		default:
 			applied, err = r.api.Rollback(ctx, client.Write{}, rollout.Service, rollout.From)
 		}
 		if err != nil {
@@ -233,4 +280,38 @@ func (r *run) rollBack(ctx context.Context, rollouts []string) (begun []string, 
 		begun = append(begun, applied.Rollouts...)
 	}
 	return begun, nil
+}
+
+// withAdoptedVolumes returns the revisions that a rollout and those of its environment have replaced, and whether one
+// had a source that is now adopted. Then a rollback is refused, and an operator applies them with the adopted volumes.
+func (r *run) withAdoptedVolumes(first *core.Rollout, rollouts []string) (old core.Set, hasAdopted bool) {
+	v := r.State.View()
+	for _, id := range rollouts {
+		rollout, _ := state.Rollouts.Get(v, id)
+		a, b := first.Environment, rollout.Environment
+		isTogether := id == first.ID() || a != nil && b != nil && a.Name == b.Name
+		if !isTogether || rollout.From == 0 {
+			continue
+		}
+
+		revision, _ := state.Revisions.Get(v, core.RevisionID(rollout.Service, rollout.From))
+		d := core.Declared{Name: rollout.Service, KeepCount: true, Spec: revision.Spec}
+		d.Spec.Volumes = slices.Clone(d.Spec.Volumes)
+		for i, volume := range d.Spec.Volumes {
+			successor, isAdopted := state.SuccessorOf(v, d.Name, &volume)
+			if !isAdopted {
+				continue
+			}
+
+			hasAdopted, d.Spec.Volumes[i].Name, d.Spec.Volumes[i].Source = true, successor.Name, ""
+			if successor.Service != d.Name {
+				d.Spec.Volumes[i].From = successor.Service
+			}
+			s := *r.plan[d.Name]
+			s.Note("`instar rollback` is refused after an adoption, so the old version was applied with adopt")
+			r.changed[d.Name] = &s
+		}
+		old.Services = append(old.Services, d)
+	}
+	return old, hasAdopted
 }

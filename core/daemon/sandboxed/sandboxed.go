@@ -42,6 +42,12 @@ type run struct {
 	plan   drill.Plan
 	users  map[string]string // the default user of the target in production, by service
 	report core.DrillReport
+	// keptIDs is the uid_range in production of the services that keep their user; zero: the default.
+	keptIDs idRange
+
+	// declared has the services of a change that the sandbox can run, and changed has their remarks.
+	declared []core.Declared
+	changed  drill.Plan
 
 	mu     sync.Mutex
 	events *json.Encoder
@@ -83,6 +89,9 @@ func (r *run) perform(ctx context.Context, version string, abort func(error)) (e
 	started := make(chan daemon.Internals, 2)
 	go func() { abort(runDaemon(ctx, config, started)) }()
 	if err := r.restore(ctx, started); err != nil {
+		return err
+	}
+	if err := r.completeData(ctx); err != nil {
 		return err
 	}
 	r.report.Restore = since(r.Began)

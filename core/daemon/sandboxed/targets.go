@@ -1,6 +1,7 @@
 package sandboxed
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -14,16 +15,20 @@ import (
 	"github.com/instarhq/instar/core/daemon"
 	"github.com/instarhq/instar/core/daemon/nodeconfig"
 	"github.com/instarhq/instar/core/feature/backup/drill"
+	"github.com/instarhq/instar/core/platform/unsaved"
 	"github.com/instarhq/instar/core/state"
 )
-
-// userIDs follows the default range of the process driver, which may find the processes of an instance by their user.
-const userIDs = "2030108672-2030174207"
 
 // prepare implements daemon.Sandbox.
 func (r *run) prepare(ctx context.Context, s *state.State) ([]daemon.Target, error) {
 	r.plan = drill.NewPlan(s.View(), &r.Order)
 	if err := drill.CheckRoom(r.Dir, r.plan.Bytes(&r.Backup)); err != nil {
+		return nil, err
+	}
+	if err := r.declare(s.View()); err != nil {
+		return nil, err
+	}
+	if err := r.concealLiveData(s.View()); err != nil {
 		return nil, err
 	}
 	if err := r.findUsers(ctx, s.View()); err != nil {
@@ -73,7 +78,8 @@ func (p *permissions) allowContainer(w drill.Workload) {
 
 // startTargets returns one target for each driver that the specs need.
 func (r *run) startTargets(ctx context.Context, specs []core.Spec) ([]daemon.Target, error) {
-	process, docker := &permissions{UserIDs: userIDs}, &permissions{Networks: slices.Clone(builtInNetworks)}
+	process := &permissions{UserIDs: r.userIDs()}
+	docker := &permissions{Networks: slices.Clone(unsaved.BuiltInNetworks)}
 	hasContainers := false
 	for _, s := range specs {
 		w := drill.WorkloadOf(&s)
@@ -106,7 +112,7 @@ func hasUser(name string) bool {
 // configuration of its node.
 func (r *run) findUsers(ctx context.Context, v *state.View) error {
 	r.users = map[string]string{}
-	defaults := map[string]map[string]string{} // by node and target
+	defaults := map[string]map[string]targetUsers{} // by node and target
 	for _, s := range r.plan.Open() {
 		if s.Spec.Compute.Driver != drill.ProcessDriver {
 			continue
@@ -125,8 +131,14 @@ func (r *run) findUsers(ctx context.Context, v *state.View) error {
 				}
 				defaults[last.Node] = found
 			}
-			name = defaults[last.Node][last.Target]
+			name = defaults[last.Node][last.Target].User
 			r.users[s.Service] = name
+			if r.keepsUser(s) {
+				r.keptIDs = cmp.Or(r.keptIDs, defaults[last.Node][last.Target].IDs)
+			}
+			if name != "" {
+				s.Note("it ran as " + name + ", the user of its target, which a new node must have")
+			}
 		}
 
 		if name != "" && !hasUser(name) {
@@ -136,9 +148,15 @@ func (r *run) findUsers(ctx context.Context, v *state.View) error {
 	return nil
 }
 
-// readDefaultUsers returns the attribute user of a node's targets of the process driver, by their names.
-func (r *run) readDefaultUsers(ctx context.Context, node string) (map[string]string, error) {
-	users := map[string]string{}
+// targetUsers are attributes of a target of the process driver.
+type targetUsers struct {
+	User string  `json:"user"`
+	IDs  idRange `json:"uid_range"`
+}
+
+// readDefaultUsers returns the users of a node's targets of the process driver, by their names.
+func (r *run) readDefaultUsers(ctx context.Context, node string) (map[string]targetUsers, error) {
+	users := map[string]targetUsers{}
 	i := slices.IndexFunc(r.Backup.Parts, func(p core.BackupPart) bool { return p.Service == "" && p.Node == node })
 	if i < 0 {
 		return users, nil
@@ -164,7 +182,11 @@ func (r *run) readDefaultUsers(ctx context.Context, node string) (map[string]str
 		if err != nil {
 			return nil, err
 		}
-		users[t.Name] = drill.WorkloadOf(&core.Spec{Compute: core.Compute{Config: attributes}}).User
+		var found targetUsers
+		if err := json.Unmarshal(attributes, &found); err != nil {
+			return nil, err
+		}
+		users[t.Name] = found
 	}
 	return users, nil
 }

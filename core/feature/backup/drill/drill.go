@@ -1,6 +1,6 @@
 // Package drill restores a backup in a sandbox, and checks its services there. It has the side of the machine
-// (drill.go), the choice of services (plan.go), and what makes their state fit one machine without a network (tame.go).
-// core/daemon/sandboxed is the program inside.
+// (drill.go), the choice of services (plan.go), and what makes their state fit one machine without a network
+// (tame.go, spec.go). core/daemon/sandboxed is the program inside.
 package drill
 
 import (
@@ -38,12 +38,6 @@ type Request struct {
 	// Export writes an artifact of Change.
 	Export   func(ctx context.Context, driver string, artifact core.Artifact, w io.Writer) error `json:"-"`
 	Progress func(text string)                                                                   `json:"-"`
-}
-
-// Change is what a rehearsal applies.
-type Change struct {
-	Set  core.Set  // with pinned artifacts
-	Plan core.Plan // in production
 }
 
 // Order is the input of the program inside.
@@ -115,6 +109,9 @@ func (c Config) run(ctx context.Context, order *Order, report *core.DrillReport)
 	ctx, stop := whileRoomLasts(ctx, box.Dir)
 	defer stop()
 	if err := order.exportArtifacts(ctx); err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	if err := order.copyOriginals(ctx); err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
 

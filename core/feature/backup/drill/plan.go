@@ -2,10 +2,10 @@ package drill
 
 import (
 	"maps"
-	"os"
 	"slices"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/unsaved"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -17,6 +17,8 @@ type Service struct {
 	Data []string
 	// IsEmpty means that backups exclude all its data. It runs only for its callers.
 	IsEmpty bool
+	// Borrowed has the files of this machine that it may see, besides those of the system.
+	Borrowed []string
 }
 
 // IsOpen reports whether the service is in the drill, and has no outcome yet. s may be nil.
@@ -34,10 +36,12 @@ func (s *Service) end(outcome core.DrillOutcome, f core.Failure) {
 	}
 }
 
-// Note records a difference from production, once.
-func (s *Service) Note(text string) {
-	if !slices.Contains(s.Notes, text) {
-		s.Notes = append(s.Notes, text)
+// Note records remarks, each once. A remark says what the drill has replaced, dropped or borrowed, and so not proved.
+func (s *Service) Note(remarks ...string) {
+	for _, text := range remarks {
+		if !slices.Contains(s.Notes, text) {
+			s.Notes = append(s.Notes, text)
+		}
 	}
 }
 
@@ -75,7 +79,13 @@ func NewPlan(r state.Reader, o *Order) Plan {
 func (o *Order) roots(r state.Reader) (names []string) {
 	switch {
 	case o.Change != nil:
-		return o.Change.roots(r)
+		for _, g := range o.Originals() {
+			part := o.savedPart(&g)
+			if part != nil {
+				names = append(names, part.Service)
+			}
+		}
+		return append(names, o.Change.roots(r)...)
 	case len(o.Services) > 0:
 		return slices.Clone(o.Services)
 	}
@@ -117,28 +127,31 @@ func (o *Order) examine(r state.Reader, name string) *Service {
 	if isStopped && !slices.Contains(o.Services, name) {
 		s.Skip("it is scaled to 0")
 	}
-	for _, route := range s.Spec.Routes {
-		if route.Driver != proxyDriver {
-			s.Note("the driver " + route.Driver + " is not tested: the proxy has its routes")
-		}
-	}
 	o.findData(r, s)
+	o.describe(r, s)
+
+	if s.IsOpen() {
+		var t tamer
+		t.stored(r, &svc)
+		s.Note(t.remarks...)
+	}
 	return s
 }
 
 // findData decides where each volume of a service comes from. The files of this machine must never pass for those of
 // the backup.
 func (o *Order) findData(r state.Reader, s *Service) {
-	hasExcluded := false
-	for _, v := range s.Spec.Volumes {
+	hasExcluded, hasCopy := false, false
+	s.Spec.Volumes = slices.Clone(s.Spec.Volumes)
+	for i, v := range s.Spec.Volumes {
 		id := v.ID(s.Service)
 		stored, _ := state.Volumes.Get(r, id)
 		isItsGap := func(g core.BackupGap) bool { return g.What == core.VolumeContent(id) }
-		isSaved := slices.ContainsFunc(o.Backup.Parts, func(p core.BackupPart) bool {
-			return p.Source != "" && core.ContainsSource(p.Source, v.Source)
-		})
+		isSaved := unsaved.IsSaved(&o.Backup, v.Source)
 
 		switch {
+		case o.useCopy(s, &s.Spec.Volumes[i]):
+			hasCopy = true
 		case slices.ContainsFunc(o.Backup.Omitted, isItsGap):
 			hasExcluded = true
 			s.Note("volume " + v.Name + " is empty, because backups exclude it")
@@ -149,18 +162,9 @@ func (o *Order) findData(r state.Reader, s *Service) {
 		case isSaved && !slices.ContainsFunc(o.Backup.Missing, isItsGap):
 		case !v.ReadOnly:
 			s.Fail(core.Failure{Message: "the backup lacks volume " + id})
-		case isDir(v.Source):
-			s.Note("it reads " + v.Source + " of this machine, which is in no backup")
-		default:
-			s.Skip("it reads " + v.Source + ", which is neither in the backup nor on this machine")
 		}
 	}
-	s.IsEmpty = hasExcluded && len(s.Parts(&o.Backup))+len(s.Data) == 0
-}
-
-func isDir(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && info.IsDir()
+	s.IsEmpty = hasExcluded && !hasCopy && len(s.Parts(&o.Backup))+len(s.Data) == 0
 }
 
 // Parts returns the parts of a backup that have data of the service.

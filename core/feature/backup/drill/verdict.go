@@ -61,8 +61,12 @@ func summary(all []core.ServiceDrill) string {
 		return "it has no service"
 	}
 	names := map[core.DrillOutcome][]string{}
+	var remarked []string
 	for _, s := range all {
 		names[s.Outcome] = append(names[s.Outcome], s.Service)
+		if s.Outcome.IsGood() && len(s.Notes) > 0 {
+			remarked = append(remarked, s.Service)
+		}
 	}
 
 	var parts []string
@@ -71,20 +75,36 @@ func summary(all []core.ServiceDrill) string {
 			parts = append(parts, o.Text()+": "+english.Some(names[o], 5))
 		}
 	}
+	if len(remarked) > 0 {
+		parts = append(parts, "with remarks: "+english.Some(remarked, 5))
+	}
 	return strings.Join(parts, "; ")
 }
 
 // The limits of the texts in a report, which must fit into one stored object.
 const (
-	maxText     = 600 // characters of a message, and of a line of output
-	maxDetailed = 20  // failures with their output
-	maxBrief    = 100 // characters of the other failures
+	maxText     = 600       // characters of a message, and of a line of output
+	maxDetailed = 20        // failures with their output
+	maxBrief    = 100       // characters of the other failures
+	maxRemarks  = 128 << 10 // bytes of the remarks in one list of services
 )
 
+func shortenRemarks(all []core.ServiceDrill) {
+	size := 0
+	for i, s := range all {
+		size += len(strings.Join(s.Notes, ""))
+		if size > maxRemarks && len(s.Notes) > 0 {
+			all[i].Notes = []string{"a drill of fewer services shows its " + english.Count(len(s.Notes), "remark")}
+		}
+	}
+}
+
 func shorten(r *core.DrillReport) {
+	shortenRemarks(r.Services)
 	all := r.Services
 	for _, step := range []*core.RehearsalStep{r.Change, r.Rollback} {
 		if step != nil {
+			shortenRemarks(step.Services)
 			all = slices.Concat(all, step.Services)
 		}
 	}

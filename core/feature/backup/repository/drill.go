@@ -3,6 +3,7 @@ package repository
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -64,7 +65,10 @@ func (s *Service) Rehearse(ctx context.Context, meta core.Meta, set core.Set) (v
 	if err := checkDrill(s.State.View(), job.Drill); err != nil {
 		return view, err
 	}
-	set, plan, err := s.Engine.Pin(ctx, deploy.Change{Meta: meta.WithVerb(core.VerbServiceApply), Set: set})
+
+	var volumes map[string]core.Volume
+	set, plan, err := s.Engine.Pin(ctx, deploy.Change{Meta: meta.WithVerb(core.VerbServiceApply), Set: set},
+		func(tx *state.Tx) { volumes = maps.Collect(state.Volumes.All(tx)) })
 	if err != nil {
 		return view, err
 	}
@@ -82,7 +86,12 @@ func (s *Service) Rehearse(ctx context.Context, meta core.Meta, set core.Set) (v
 		}
 	}
 
-	s.changes.Store(job.Name, &drill.Change{Set: set, Plan: plan})
+	change := &drill.Change{Set: set, Plan: plan}
+	if err := s.findOriginals(ctx, change, volumes); err != nil {
+		return view, err
+	}
+
+	s.changes.Store(job.Name, change)
 	view, err = s.request(ctx, meta, job)
 	if err != nil || view.Name != job.Name {
 		s.changes.Delete(job.Name)
