@@ -46,6 +46,7 @@ type Repository struct {
 type call struct {
 	args   []string
 	dir    string
+	passed []*os.File // from descriptor 3 on
 	stdin  io.Reader
 	feed   Stream // writes the input, instead of stdin
 	stdout io.Writer
@@ -84,7 +85,7 @@ func (r *Repository) run(ctx context.Context, c call) error {
 		}
 	}
 	cmd := exec.CommandContext(attempt, args[0], args[1:]...)
-	cmd.Dir, cmd.Env = c.dir, r.environment()
+	cmd.Dir, cmd.Env, cmd.ExtraFiles = c.dir, r.environment(), c.passed
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = c.stdin, c.stdout, &lines{each: note}
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, exitGrace
 	err = runAsChild(cmd)

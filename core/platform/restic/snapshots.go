@@ -192,16 +192,6 @@ func (s *Source) checkPaths() error {
 	return nil
 }
 
-// Restore writes a snapshot into an empty directory. After an error, files there can have wrong content. sparse needs
-// CanRestoreSparse.
-func (r *Repository) Restore(ctx context.Context, id, target string, sparse bool) error {
-	args := []string{"restore", "--no-lock", "--target", target}
-	if sparse {
-		args = append(args, "--sparse")
-	}
-	return r.run(ctx, call{args: append(args, "--", id)})
-}
-
 // CanRestoreSparse reports whether this restic can leave holes in files. 0.14 fills them.
 func (r *Repository) CanRestoreSparse(ctx context.Context) bool {
 	help, _ := r.read(ctx, "restore", "--help") // Restore reports the error
