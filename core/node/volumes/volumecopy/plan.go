@@ -56,5 +56,8 @@ func (x *Exchange) measure(id string) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
+	if err := volumedir.CheckNoMounts(dir); err != nil {
+		return 0, err
+	}
 	return volumedir.Size(dir)
 }

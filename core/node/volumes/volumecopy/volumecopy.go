@@ -164,7 +164,11 @@ func (x *Exchange) find(r state.Reader, peer string, s *Source) (string, error) 
 		move.To == peer {
 		for _, v := range move.Volumes {
 			if v.Service == s.Service && v.Name == s.Volume {
-				return volumedir.Existing(x.Dir.Volume(v.Service, v.Name, v.Number))
+				dir := x.Dir.Volume(v.Service, v.Name, v.Number)
+				if err := volumedir.CheckNoMounts(dir); err != nil {
+					return "", err
+				}
+				return volumedir.Existing(dir)
 			}
 		}
 	}
