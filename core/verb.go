@@ -223,6 +223,7 @@ const (
 	VerbVolumeSnapshot       Verb = "volume.snapshot"
 	VerbVolumeSnapshotRemove Verb = "volume.snapshot.remove"
 	VerbVolumeUpdate         Verb = "volume.update"
+	VerbVolumeVerify         Verb = "volume.verify"
 )
 
 // Patches, SBOMs and vulnerabilities.

@@ -100,6 +100,9 @@ type Volume struct {
 	Past *VolumePast `json:"past,omitempty"`
 	// Adopts is set if the volume has, or had, an original. Since level 11.
 	Adopts *VolumeAdoption `json:"adopts,omitempty"`
+	// Differed is the last comparison in which a copy of its group has differed. It stays until an operator has requested
+	// one that finds nothing. Since level 12.
+	Differed *VolumeComparison `json:"differed,omitempty"`
 }
 
 // VolumeHistory has the earlier names of a volume, the oldest first. The data is under one of them until its node has
@@ -306,6 +309,8 @@ type VolumeStatus struct {
 	Found string `json:"found,omitempty"`
 	// DiskFails is that of a VolumeReplica. Since level 11.
 	DiskFails bool `json:"disk_fails,omitempty"`
+	// Comparison is that of a move or of a copy. Since level 12.
+	Comparison *VolumeComparison `json:"comparison,omitempty"`
 }
 
 // VolumeStatusID is the id of a VolumeStatus: "n1/redis/r12".

@@ -50,12 +50,16 @@ type VolumeMove struct {
 	Failed []string `json:"failed,omitempty"`
 	// Failover is set if the data comes from a copy, and not from From. To is empty until the copy is chosen.
 	Failover *Failover `json:"failover,omitempty"`
+	// Comparison is the one before the switch. Unless it is complete, From sets its data aside (I17). Since level 12.
+	Comparison *VolumeComparison `json:"comparison,omitempty"`
 }
 
 // VolumeProgress says how much of a move's data has reached the target.
 type VolumeProgress struct {
 	Copied int64 `json:"copied"` // bytes
 	Total  int64 `json:"total"`  // bytes that the volumes use on their disk
+	// Compared counts the bytes that were read for a comparison. Since level 12.
+	Compared int64 `json:"compared,omitempty"`
 }
 
 // IsActive reports whether the move has begun and not ended. The zero VolumeMove is not active.

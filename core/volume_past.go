@@ -17,4 +17,6 @@ type VolumeHandover struct {
 	Taken      time.Time `json:"taken"`      // the moment of the data that was handed over
 	// Failover: the data came from a copy, and lacks the writes after Taken.
 	Failover bool `json:"failover,omitempty"`
+	// Compared: the data was equal to that on From (I17). Since level 12.
+	Compared bool `json:"compared,omitempty"`
 }

@@ -86,6 +86,7 @@ type VolumeReplica struct {
 	Silent time.Time `json:"silent,omitzero"`
 	// DiskFails: the copy is not current because the disk of Node is full or cannot be written. Since level 11.
 	DiskFails bool `json:"disk_fails,omitempty"`
+	ReplicaVerification
 }
 
 // VolumeReplicaID is the id of a copy: "db/n2".
@@ -108,6 +109,11 @@ type VolumeReplicaView struct {
 	Age     Duration `json:"age,omitempty"`
 	Method  string   `json:"method,omitempty"`  // of the last round: rsync or btrfs
 	Trouble string   `json:"trouble,omitempty"` // why it is not updated
+	ReplicaVerification
+	// Comparing is the progress of the comparison that runs; nil: none.
+	Comparing *VolumeProgress `json:"comparing,omitempty"`
+	// SetAside is the directory on Node with the files that comparisons have set aside; empty: there are none.
+	SetAside string `json:"set_aside,omitempty"`
 }
 
 // The states that only failovers have.

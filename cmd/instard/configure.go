@@ -55,6 +55,7 @@ func configure(c *cli.Context) (daemon.Config, error) {
 		DataDir: or(c.String("data-dir"), file.DataDir), Node: or(c.String("node"), file.Node),
 		Cluster: or(c.String("cluster"), file.Cluster), Labels: file.Labels, Version: version,
 		Volumes: file.Volumes, ReservedVolumes: file.ReservedVolumes, VolumeBandwidth: file.VolumeBandwidth,
+		VerifyEvery: file.VerifyEvery, VerifyRate: file.VerifyRate,
 		OutputLimits: archive.Limits(file.OutputLimits), OutputReceiver: (*forward.Receiver)(file.OutputReceiver),
 		PluginDirs: append(c.StringSlice("plugin-dir"), file.PluginDirs...), AutoLock: c.Bool("dev"),
 		Socket: or(c.String("socket"), file.Socket), Listen: or(c.String("api"), file.Listen),

@@ -38,6 +38,9 @@ type Config struct {
 	// OutputLimits bound the kept output of instances. OutputReceiver gets a copy, unless it is nil.
 	OutputLimits   archive.Limits
 	OutputReceiver *forward.Receiver
+	// VerifyEvery and VerifyRate are for the scheduled comparisons of copies; 0: the default.
+	VerifyEvery time.Duration
+	VerifyRate  int64
 	// VolumeBandwidth limits the copies of volumes, in bytes a second; 0: no limit.
 	VolumeBandwidth int64
 	PluginDirs      []string // searched before DataDir/plugins and the directory of this binary

@@ -58,6 +58,7 @@ func (d *Daemon) newReplicas(dial func(context.Context, string) (net.Conn, error
 	return replica.New(replica.Config{
 		Node: d.cfg.Node, Dir: volumedir.Dir(d.volumesConfig().Dir), State: d.state, Current: d.current, Dial: dial,
 		Agent: d.managingAgent, Bandwidth: d.cfg.VolumeBandwidth, Logger: d.log.Named("volumes"),
+		VerifyEvery: d.cfg.VerifyEvery, VerifyRate: d.cfg.VerifyRate,
 	})
 }
 

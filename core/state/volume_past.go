@@ -15,6 +15,7 @@ func Handover(m *core.VolumeMove, number int) core.VolumeHandover {
 	generation, _ := strconv.ParseUint(prefix, 10, 64) // 0 means unknown
 
 	h := core.VolumeHandover{Number: number, From: m.From, Move: m.Name, Generation: generation, Taken: m.Ended}
+	h.Compared = m.Comparison.IsComplete()
 	if m.Failover != nil {
 		h.Failover, h.Taken = true, m.Failover.Taken
 	}

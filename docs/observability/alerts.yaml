@@ -303,6 +303,12 @@ groups:
         annotations:
           summary: "A copy of the volumes of {{ $labels.service }} is missing, or older than max_loss"
           action: "instar status has the age of each copy, and the cause"
+      - alert: InstarVolumeCopyDiffered
+        expr: instar_volume_copy_differences > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A copy of the volumes of {{ $labels.service }} has differed from them"
+          action: "instar status names the files"
       - alert: InstarAuditStreamFails
         expr: instar_audit_stream_failing == 1
         for: 10m

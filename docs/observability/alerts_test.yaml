@@ -204,6 +204,19 @@ tests:
             exp_annotations:
               summary: "A copy of the volumes of db is missing, or older than max_loss"
               action: "instar status has the age of each copy, and the cause"
+  - name: a copy of volumes that has differed
+    interval: 1m
+    input_series:
+      - {series: 'instar_volume_copy_differences{job="c",instance="n1",service="db"}', values: '0x10 1x10'}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: InstarVolumeCopyDiffered, exp_alerts: []}
+      - eval_time: 15m
+        alertname: InstarVolumeCopyDiffered
+        exp_alerts:
+          - exp_labels: {severity: warning, job: c, instance: n1, service: db}
+            exp_annotations:
+              summary: "A copy of the volumes of db has differed from them"
+              action: "instar status names the files"
   - name: a policy that is not kept, and one that only observes
     interval: 1m
     input_series:

@@ -116,6 +116,10 @@ func TestUpgradeWithCopiesOfAVolume(t *testing.T) {
 	moveTo(holder)
 	upgrade(3 - home - holder)
 	moveTo(home)
+	waittest.Until(t, "the original is set aside, because its target could not compare", func() bool {
+		aside, _ := filepath.Glob(r.Volumes(holder, ".snapshots/db/*/data/db")) // the pattern is valid
+		return len(aside) == 1
+	})
 	upgrade(home)
 	waittest.Until(t, "the level rises", func() bool {
 		status, err := r.Nodes[0].API.ClusterStatus(ctx)

@@ -203,7 +203,7 @@ func TestFailoverButton(t *testing.T) {
 	c.loseData(t)
 	p := startBrowser(t).open(t, c.console(0)+"#token="+c.admin)
 	p.visit("services/db/data")
-	p.see("can start from a copy")
+	p.see("can start from a copy", "never verified")
 	p.click("Fail over")
 	p.see("Fail over db from n2 to n1", "This loses up to", "I have made sure that n2 is off")
 	p.checkLayouts()

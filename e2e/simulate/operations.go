@@ -96,6 +96,7 @@ var operations = []operation{
 		name: "volume failover", uses: "fail-over-volumes", needsNodes: true, isNew: true,
 		draw: oneOf("vanish $node-of-shop-db; sleep 7s; admin: volume failover shop-db -yes; heal"),
 	},
+	{name: "volume verify", uses: "verify-volumes", needsNodes: true, isNew: true, draw: oneOf("volume verify DATA")},
 	{name: "backup init", uses: "init-backup-repository"},
 	{name: "backup resume", uses: "resume-backups"},
 	{name: "backup create", uses: "create-backup", promise: saves},

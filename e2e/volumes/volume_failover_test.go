@@ -136,6 +136,10 @@ func movesAtShutdown(r *harness.Replicated) {
 		r.T.Errorf("the service has left by %+v:\n%s", move, out)
 	}
 	c.Judge(time.Now())
+
+	// There was no time to compare (I17).
+	harness.FailOn(r.T, r.Nodes[home].StartAgain(r.Ctx))
+	r.Says("the move has not compared it", "volume", "snapshot", "list", "db")
 }
 
 // endsWithoutQuorum also shows that "manual" gives I9 back.

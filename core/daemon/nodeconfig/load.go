@@ -145,7 +145,7 @@ func (c *Config) decode(body hcl.Body) hcl.Diagnostics {
 	}
 	c.ACME = acmeOf(&r)
 	diags := slices.Concat(c.checkPaths(body), c.checkACME(body), c.decodeSSO(r.SSO), c.decodeReserved(&r),
-		c.decodeBandwidth(r.Volumes), c.decodeDNS(r.ACME), c.decodeOutput(r.Output), c.decodeDrills(r.Drills))
+		c.decodeCopies(r.Volumes), c.decodeDNS(r.ACME), c.decodeOutput(r.Output), c.decodeDrills(r.Drills))
 	diags = slices.Concat(diags, c.decodeMember(body, &r), c.decodeMaintenance(body, &r), c.decodeDerive(r.Derive))
 	seen := map[string]hcl.Range{}
 	for _, group := range []struct {

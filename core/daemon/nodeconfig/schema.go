@@ -182,6 +182,11 @@ type volumesBlock struct {
 	// The most that [copies of volumes](../data/failover.md#copies) send from this node in a second, and the most that
 	// they receive, such as `"20MiB"`. Default: no limit.
 	Bandwidth string `hcl:"bandwidth,optional"`
+	// How often each copy on this node is [compared with its volume](../data/failover.md#verifying-copies). Default:
+	// `"168h"`, a week.
+	VerifyEvery string `hcl:"verify_every,optional"`
+	// The most that this node reads in a second for scheduled comparisons. Default: `"32MiB"`.
+	VerifyRate string `hcl:"verify_rate,optional"`
 	// Reserves a directory, or a volume of the container engine such as `engine:pgdata`, for some services.
 	Sources []reservedSource `hcl:"source,block"`
 	Range   hcl.Range        `hcl:",def_range"`

@@ -1,13 +1,16 @@
 package nodeconfig
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/hashicorp/hcl/v2"
 
+	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/spec"
 )
 
@@ -47,16 +50,34 @@ func (c *Config) decodeReserved(r *root) (diags hcl.Diagnostics) {
 // minBandwidth keeps a number without a unit from stopping all copies.
 const minBandwidth = 64 << 10
 
-// decodeBandwidth reads the limit for the copies of volumes.
-func (c *Config) decodeBandwidth(block *volumesBlock) hcl.Diagnostics {
-	if block == nil || block.Bandwidth == "" {
+// minVerifyEvery bounds the records of the log: each comparison has some.
+const minVerifyEvery = 10 * time.Second
+
+// decodeCopies reads the settings for the copies of volumes.
+func (c *Config) decodeCopies(block *volumesBlock) (diags hcl.Diagnostics) {
+	if block == nil {
 		return nil
 	}
-	bytes, err := spec.ParseBytes(strings.TrimSuffix(block.Bandwidth, "/s"))
-	if err != nil || bytes < minBandwidth {
-		return hcl.Diagnostics{problem(block.Range, "Invalid bandwidth", fmt.Sprintf(
-			`bandwidth is the bytes in a second, at least "64KiB" (example: "20MiB"), not %q.`, block.Bandwidth))}
+
+	rate := func(name, text string) int64 {
+		if text == "" {
+			return 0
+		}
+		bytes, err := spec.ParseBytes(strings.TrimSuffix(text, "/s"))
+		if err != nil || bytes < minBandwidth {
+			diags = append(diags, problem(block.Range, "Invalid "+name, fmt.Sprintf(
+				`%s is the bytes in a second, at least "64KiB" (example: "20MiB"), not %q.`, name, text)))
+		}
+		return bytes
 	}
-	c.VolumeBandwidth = bytes
-	return nil
+	c.VolumeBandwidth = rate("bandwidth", block.Bandwidth)
+	c.VerifyRate = cmp.Or(rate("verify_rate", block.VerifyRate), core.DefaultVerifyRate)
+
+	every, err := spec.ParseDuration(cmp.Or(block.VerifyEvery, core.DefaultVerifyEvery.String()))
+	if err != nil || every < minVerifyEvery {
+		diags = append(diags, problem(block.Range, "Invalid duration", fmt.Sprintf(
+			`verify_every is a duration of at least %s (example: "24h"), not %q.`, minVerifyEvery, block.VerifyEvery)))
+	}
+	c.VerifyEvery = every
+	return diags
 }

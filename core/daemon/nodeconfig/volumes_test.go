@@ -33,6 +33,19 @@ func TestReservedSources(t *testing.T) {
 	}
 }
 
+func TestComparisons(t *testing.T) {
+	for text, isValid := range map[string]bool{
+		`verify_every = "24h"`: true, `verify_every = "0s"`: false, `verify_every = "weekly"`: false,
+		`verify_rate = "5MiB/s"`: true, `verify_rate = "5"`: false,
+	} {
+		c, err := nodeconfig.Load(write(t, map[string]string{"volumes.hcl": "volumes { " + text + " }"}))
+		isRead := err == nil && (c.VerifyEvery.Hours() == 24 || c.VerifyRate == 5<<20)
+		if (err == nil) != isValid || isRead != isValid {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
 func TestBandwidth(t *testing.T) {
 	for text, want := range map[string]int64{"20MiB": 20 << 20, "20MiB/s": 20 << 20, "20": 0, "100Mbit": 0, "-1MiB": 0} {
 		c, err := nodeconfig.Load(write(t, map[string]string{"volumes.hcl": `volumes { bandwidth = "` + text + `" }`}))

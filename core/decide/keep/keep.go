@@ -74,7 +74,9 @@ func Decide(d Data, v Volume, seen Seen) Verdict {
 	}
 
 	passed, isContinued := Follow(d, v)
-	switch {
+	switch h, _ := v.handover(d.Number); {
+	case wasMovedFrom(d, v) && !h.Compared:
+		return Verdict{SetAside, "the move has not compared it with its successor"}
 	case !isContinued:
 		return Verdict{SetAside, "the volume went on with other data"}
 	case seen.Presence == Unknown:
@@ -124,13 +126,20 @@ func Follow(d Data, v Volume) (Copy, bool) {
 	return passed, true
 }
 
-// asCopy describes data by its moment. That of a former volume is known only if a move has taken it from this node.
+// asCopy describes data by its moment. That of a former volume is known only if a move has taken it from this node,
+// and has compared it (I17).
 func asCopy(d Data, v Volume) (Copy, bool) {
 	if d.Copy != nil {
 		return *d.Copy, true
 	}
 	h, _ := v.handover(d.Number)
-	return Copy{Taken: h.Taken}, h.From == d.Node && !h.Failover
+	return Copy{Taken: h.Taken}, wasMovedFrom(d, v) && h.Compared
+}
+
+// wasMovedFrom reports whether some data is the original of a planned move.
+func wasMovedFrom(d Data, v Volume) bool {
+	h, _ := v.handover(d.Number)
+	return d.Copy == nil && h.From == d.Node && !h.Failover
 }
 
 func (v Volume) handover(number int) (core.VolumeHandover, bool) {

@@ -19,7 +19,9 @@ func TestDecide(t *testing.T) {
 
 	former, chosen, foreign := Data{Node: "n1", Number: 1}, copyAt(11), copyAt(5)
 	chosen.Copy.Move, foreign.Copy.Generation = "f", 2
-	move := core.VolumeHandover{Number: 1, From: "n1", Move: "m", Generation: 1, Taken: at(10)}
+	move := core.VolumeHandover{Number: 1, From: "n1", Move: "m", Generation: 1, Taken: at(10), Compared: true}
+	hasty := move
+	hasty.Compared = false
 	failover := core.VolumeHandover{Number: 1, From: "n1", Move: "f", Generation: 1, Taken: at(10), Failover: true}
 	back := core.VolumeHandover{Number: 2, From: "n3", Move: "f", Generation: 1, Taken: at(5), Failover: true}
 	olderMove, removed := after(2, move), after(2, move)
@@ -44,6 +46,8 @@ func TestDecide(t *testing.T) {
 		"removed":                            {former, removed, Seen{Presence: Lost}, Delete},
 		"removed and created again":          {copyAt(5), Volume{Number: 2, Removed: 1}, Seen{}, Delete},
 		"moved":                              {former, after(1, move), has("m"), Delete},
+		"moved without a comparison":         {former, after(1, hasty), has("m"), SetAside},
+		"a copy beside such a move":          {copyAt(5), after(1, hasty), has("m"), Delete},
 		"moved, and not copied yet":          {former, after(2, move), has("m", at(9)), Keep},
 		"moved, and copied":                  {former, after(2, move), has("m", at(11)), Delete},
 		"moved by an older leader":           {former, olderMove, has("m"), Keep},

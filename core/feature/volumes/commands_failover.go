@@ -35,10 +35,7 @@ func (f *Feature) describe(ctx context.Context, r state.Reader, groups ...state.
 	var views []core.VolumeReplicaView
 	for i := range groups {
 		for _, replica := range groups[i].Replicas(r) {
-			views = append(views, core.VolumeReplicaView{
-				Service: replica.Service, Node: replica.Node, State: replica.State,
-				Trouble: state.WhyUnavailable(r, replica.Node, core.NodeUnreachable),
-			})
+			views = append(views, storedView(&replica, state.WhyUnavailable(r, replica.Node, core.NodeUnreachable)))
 		}
 	}
 	var asking sync.WaitGroup
@@ -51,6 +48,7 @@ func (f *Feature) describe(ctx context.Context, r state.Reader, groups ...state.
 		asking.Go(func() {
 			got, err := f.Holders.Describe(ctx, v.Node, v.Service)
 			v.Age, v.Method, v.Trouble, answered[i] = got.Age, got.Method, got.Trouble, time.Now()
+			v.Comparing, v.SetAside = got.Comparing, got.SetAside
 			if err != nil {
 				v.Trouble = "its age is not known: " + err.Error()
 			}
@@ -63,6 +61,14 @@ func (f *Feature) describe(ctx context.Context, r state.Reader, groups ...state.
 		}
 	}
 	return views
+}
+
+// storedView returns what the store knows of a copy.
+func storedView(replica *core.VolumeReplica, trouble string) core.VolumeReplicaView {
+	return core.VolumeReplicaView{
+		Service: replica.Service, Node: replica.Node, State: replica.State, Trouble: trouble,
+		ReplicaVerification: replica.ReplicaVerification,
+	}
 }
 
 // addCopies adds their copies to the views of volumes.
@@ -161,9 +167,7 @@ func requestedFailover(r state.Reader, service string, now time.Time) (core.Volu
 	last, _ := state.VolumeMoveOf(r, service)
 	switch {
 	case !has:
-		return last, g, core.Errorf(core.CodeNotFound, "service %q has no volume with copies", service).
-			WithObject(core.KindService, service).
-			WithHint("`instar volume list` shows the copies; copies = 2 in a volume block adds one")
+		return last, g, errNotReplicated(service)
 	case last.State == core.VolumeFencing:
 		last.Failover = new(*last.Failover) // the view shares the original
 		last.Failover.Fenced = last.Failover.Fenced && g.Unguarded(r) == ""

@@ -38,6 +38,7 @@ func (s *step) advanceMove(m *core.VolumeMove) {
 	if status.Progress != nil {
 		m.Progress = *status.Progress
 	}
+	m.Comparison = s.noteDifferences(m.To, status.Comparison)
 	switch {
 	case !done:
 		if why := state.WhyUnavailable(s.tx, m.From, intolerable(m)); why != "" {
@@ -219,7 +220,12 @@ const maxHandovers = 16
 // movedVolume returns a volume as it is on the target of a move.
 func movedVolume(r state.Reader, m *core.VolumeMove, name core.VolumeName) core.Volume {
 	vol, _ := state.Volumes.Get(r, name.ID())
-	past := append(state.Handovers(r, &vol), state.Handover(m, vol.Number))
+	handover := state.Handover(m, vol.Number)
+	if !state.KnowsComparisons(r, m.From) { // such a node sets its directory aside only after a failover
+		handover.Failover = true
+	}
+
+	past := append(state.Handovers(r, &vol), handover)
 	vol.Past = &core.VolumePast{Handovers: past[max(0, len(past)-maxHandovers):]}
 	vol.Node, vol.Restored, vol.Former, vol.Arrives = m.To, true, nil, m.Name
 	vol.Number++

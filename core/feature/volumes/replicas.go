@@ -63,6 +63,7 @@ func (s *step) placeReplicas() {
 			continue
 		}
 		s.acceptState(&replica)
+		s.acceptComparison(&replica)
 		s.followSource(&replica, &g, isSilent)
 		replicas = append(replicas, replica)
 	}
@@ -165,6 +166,9 @@ func (s *step) keepOldSide(m *core.VolumeMove) {
 	replica := core.VolumeReplica{
 		Format: core.Format, Service: g.Service, Node: m.From, Source: m.To, State: core.ReplicaEmpty,
 	}
+	if m.Comparison.IsComplete() {
+		replica.Verified = m.Comparison.Ended
+	}
 	for _, name := range g.Volumes {
 		name.Number++
 		replica.Volumes = append(replica.Volumes, name)
@@ -195,6 +199,7 @@ func checkCopiesKept(r state.Reader, service string) error {
 // deleteReplica ends the rounds of a copy. That is no order to delete its data: its node asks package keep.
 func (s *step) deleteReplica(replica *core.VolumeReplica) {
 	state.TakeReplicaReport(s.tx, replica)
+	s.noteDifferences(replica.Node, state.TakeComparison(s.tx, replica))
 	state.VolumeReplicas.Delete(s.tx, replica.ID())
 	s.tx.Describe(core.VerbVolumeCopies, "the copy on "+replica.Node+" is not needed any more")
 }

@@ -58,6 +58,7 @@ func (m *marks) put(in volumedir.Incoming, mark volumedir.Mark) {
 
 // moveStep returns the work of the target for the current state of a move; nil: none.
 func (n *Node) moveStep(dir volumedir.Dir, m *core.VolumeMove) volumeStep {
+	pull := func(ctx context.Context) error { return n.pullVolumes(ctx, dir, m, func(int64) {}) }
 	switch m.State {
 	case core.VolumeWaiting:
 		return func(ctx context.Context) (core.VolumeStatus, error) {
@@ -65,16 +66,26 @@ func (n *Node) moveStep(dir volumedir.Dir, m *core.VolumeMove) volumeStep {
 			if err != nil {
 				return core.VolumeStatus{}, err
 			}
-			began := time.Now()
-			err = n.copyAhead(ctx, dir, m, total)
-			if err == nil {
-				err = converge(time.Since(began), func() error { return n.pullVolumes(ctx, dir, m, func(int64) {}) })
-			}
+			err = n.withProgress(ctx, m, total, func(ctx context.Context, p *moveProgress) error {
+				began := time.Now()
+				if err := n.pullVolumes(ctx, dir, m, p.copied.Store); err != nil {
+					return err
+				}
+				if err := n.Replicas.CompareAhead(ctx, m, nil, &p.compared); err != nil {
+					return err
+				}
+				return converge(time.Since(began), func() error { return pull(ctx) })
+			})
 			return core.VolumeStatus{State: core.VolumeReady, Progress: &core.VolumeProgress{Copied: total, Total: total}}, err
 		}
 	case core.VolumeSending:
 		return func(ctx context.Context) (core.VolumeStatus, error) {
-			return core.VolumeStatus{State: core.VolumeMoved}, n.pullVolumes(ctx, dir, m, func(int64) {})
+			if err := pull(ctx); err != nil {
+				return core.VolumeStatus{}, err
+			}
+
+			result, err := n.Replicas.CompareAtRest(ctx, m, nil, pull) // no mark is left, so a repair reads all files
+			return core.VolumeStatus{State: core.VolumeMoved, Comparison: result}, err
 		}
 	}
 	return nil
@@ -120,9 +131,18 @@ func (n *Node) prepareMove(ctx context.Context, dir volumedir.Dir, m *core.Volum
 	return total, nil
 }
 
-// copyAhead makes the first copy, and reports its progress. It ends if another move has replaced this one.
-func (n *Node) copyAhead(ctx context.Context, dir volumedir.Dir, m *core.VolumeMove, total int64) error {
-	var copied atomic.Int64
+// moveProgress counts the bytes of the work before the pause.
+type moveProgress struct{ copied, compared atomic.Int64 }
+
+func (p *moveProgress) of(total int64) core.VolumeProgress {
+	return core.VolumeProgress{Copied: min(p.copied.Load(), total), Total: total, Compared: p.compared.Load()}
+}
+
+// withProgress calls do, and reports its progress. It ends if another move has replaced this one.
+func (n *Node) withProgress(
+	ctx context.Context, m *core.VolumeMove, total int64, do func(context.Context, *moveProgress) error,
+) error {
+	var progress moveProgress
 	var reporting sync.WaitGroup
 	defer reporting.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -130,7 +150,7 @@ func (n *Node) copyAhead(ctx context.Context, dir volumedir.Dir, m *core.VolumeM
 	reporting.Go(func() {
 		tick := time.NewTicker(progressEvery)
 		defer tick.Stop()
-		for n.reportProgress(ctx, m, core.VolumeProgress{Copied: min(copied.Load(), total), Total: total}) {
+		for n.reportProgress(ctx, m, progress.of(total)) {
 			select {
 			case <-ctx.Done():
 				return
@@ -139,7 +159,7 @@ func (n *Node) copyAhead(ctx context.Context, dir volumedir.Dir, m *core.VolumeM
 		}
 		cancel()
 	})
-	return n.pullVolumes(ctx, dir, m, copied.Store)
+	return do(ctx, &progress)
 }
 
 // reportProgress stores the progress of a move, and reports whether the move still needs its first copy.
@@ -247,28 +267,44 @@ type Replicas interface {
 	SeesVolume(ctx context.Context, vol *core.Volume) bool
 	CatchUp(ctx context.Context, replica *core.VolumeReplica) error
 	Reserve(ctx context.Context, replica *core.VolumeReplica, m *core.VolumeMove) (taken time.Time, err error)
+	// CompareAhead and CompareAtRest also serve a move without a copy, whose replica is nil.
+	CompareAhead(ctx context.Context, m *core.VolumeMove, replica *core.VolumeReplica, progress *atomic.Int64) error
+	CompareAtRest(
+		ctx context.Context, m *core.VolumeMove, replica *core.VolumeReplica, transfer func(context.Context) error,
+	) (*core.VolumeComparison, error)
 }
 
 // replicaStep returns the work for a move or a failover that takes its data from a copy on this node; nil: none.
 func (n *Node) replicaStep(replica *core.VolumeReplica, m *core.VolumeMove) volumeStep {
 	replicas := n.Replicas
+	catchUp := func(ctx context.Context) error { return replicas.CatchUp(ctx, replica) }
 	switch m.State {
 	case core.VolumeWaiting:
 		return func(ctx context.Context) (core.VolumeStatus, error) {
-			began := time.Now()
-			err := replicas.CatchUp(ctx, replica)
-			if err == nil {
-				err = converge(time.Since(began), func() error { return replicas.CatchUp(ctx, replica) })
-			}
+			err := n.withProgress(ctx, m, 0, func(ctx context.Context, p *moveProgress) error {
+				if err := replicas.CompareAhead(ctx, m, replica, &p.compared); err != nil {
+					return err
+				}
+
+				began := time.Now()
+				if err := catchUp(ctx); err != nil {
+					return err
+				}
+				return converge(time.Since(began), func() error { return catchUp(ctx) })
+			})
 			return core.VolumeStatus{State: core.VolumeReady}, err
 		}
 	case core.VolumeSending:
 		return func(ctx context.Context) (core.VolumeStatus, error) {
-			err := replicas.CatchUp(ctx, replica)
+			if err := catchUp(ctx); err != nil {
+				return core.VolumeStatus{}, err
+			}
+
+			result, err := replicas.CompareAtRest(ctx, m, replica, catchUp)
 			if err == nil {
 				_, err = replicas.Reserve(ctx, replica, m)
 			}
-			return core.VolumeStatus{State: core.VolumeMoved}, err
+			return core.VolumeStatus{State: core.VolumeMoved, Comparison: result}, err
 		}
 	case core.VolumeFencing:
 		return func(ctx context.Context) (core.VolumeStatus, error) {

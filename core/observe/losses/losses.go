@@ -62,7 +62,7 @@ func Check(f *Facts) (out []core.Risk) {
 	for i := range status.Addresses {
 		out = append(out, ofAddress(&status.Addresses[i])...)
 	}
-	return append(out, f.ofBackups()...)
+	return slices.Concat(out, f.ofComparisons(), f.ofBackups())
 }
 
 // CheckStandalone is Check for a node that is no member of a cluster. That it is alone is a choice of its operator, so

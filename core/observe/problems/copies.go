@@ -36,7 +36,7 @@ func replicaRisks(v *state.View) (out []core.Risk) {
 				"this says what it loses, "+savedBeside(v, g.Service)+"and asks: "+command,
 				"service %s can start from a copy of its volumes: %s", g.Service, silence))
 		default:
-			out = slices.Concat(out, copyRisks(v, &g), guardRisks(v, &g))
+			out = slices.Concat(out, copyRisks(v, &g), comparisonRisks(v, &g), guardRisks(v, &g))
 		}
 	}
 	return out

@@ -140,6 +140,9 @@ func (c *cluster) fill(nodes, services, instances int) {
 			Single: true, Volumes: []core.VolumeSpec{{Name: "data", Copies: 2}},
 		}})
 		state.Volumes.Put(tx, "s2/data", core.Volume{Format: 1, Service: "s2", Name: "data", Node: "n1", Number: 1})
+		state.VolumeReplicas.Put(tx, "s2/n2", core.VolumeReplica{
+			Format: 1, Service: "s2", Node: "n2", ReplicaVerification: core.ReplicaVerification{Verified: now},
+		})
 		state.Scalings.Put(tx, "s1", core.Scaling{Format: 1, Service: "s1", Spec: core.ScaleSpec{Min: 2, Max: 9}})
 		state.Decisions.Put(tx, "s1", core.ScaleDecision{
 			Format: 1, Service: "s1", At: now, Mode: core.ScaleActs, From: 3, To: 4, Wanted: 4,

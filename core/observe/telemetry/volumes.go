@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -20,6 +21,10 @@ var (
 		"Nodes that should have the volumes of a service, if it declares copies. From the leader only.", "service")
 	volumeCopiesCurrent = gauge("instar_volume_copies_current",
 		"The node of the volumes, and those whose copy is not older than max_loss. From the leader only.", "service")
+	volumeCopyDiffered = gauge("instar_volume_copy_differences",
+		"Files in which a copy has differed, until `instar volume verify` finds none. From the leader only.", "service")
+	volumeCopyVerified = gauge("instar_volume_copy_verified_timestamp_seconds",
+		"When a copy of a service's volumes was last compared with them. From the leader only.", "service", "node")
 	volumeCopyAge = gauge("instar_volume_copy_age_seconds",
 		"Age of the data in this node's copy of a service's volumes.", "service")
 )
@@ -38,6 +43,10 @@ func (o output) addVolumes(view *state.View) {
 	for _, g := range state.AllReplicated(view) {
 		o.add(volumeCopiesDesired, float64(g.Copies), g.Service)
 		o.add(volumeCopiesCurrent, float64(state.CurrentCopies(view, g.Service)), g.Service)
+		o.add(volumeCopyDiffered, float64(cmp.Or(g.Differed(view), &core.VolumeComparison{}).Differences), g.Service)
+		for _, replica := range g.Replicas(view) {
+			o.addTime(volumeCopyVerified, replica.Verified, g.Service, replica.Node)
+		}
 	}
 	type sum struct {
 		count, bytes  float64

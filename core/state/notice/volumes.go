@@ -24,6 +24,15 @@ func (w *writer) describeVolume() {
 	case now.Removed > before.Removed:
 		w.add(core.TopicService, notable, about, "volume %s is removed; %s deletes its data", now.ID(), now.Node)
 	}
+
+	if c := now.Differed; isNewComparison(before.Differed, c) {
+		w.add(core.TopicService, warning, about, "the copy of %s on %s has differed: %s",
+			now.Service, c.Node, c.DifferenceText())
+	}
+}
+
+func isNewComparison(before, now *core.VolumeComparison) bool {
+	return now != nil && (before == nil || !before.Ended.Equal(now.Ended))
 }
 
 // describeVolumeSnapshot describes the result of a snapshot of volumes.
@@ -105,17 +114,30 @@ func (w *writer) describeFailover(m *core.VolumeMove) {
 	}
 }
 
-// describeVolumeReplica describes a copy of volumes that falls behind, or becomes current.
+// describeVolumeReplica describes a copy of volumes that falls behind, becomes current, or was compared.
 func (w *writer) describeVolumeReplica() {
 	now, ok := newObject(w, state.VolumeReplicas)
 	before := oldObject[core.VolumeReplica](w)
-	if !ok || before == nil || before.State == now.State {
+	if !ok || before == nil {
+		return
+	}
+
+	about := core.Notice{Service: now.Service, Node: now.Node}
+	switch c := now.Comparison; {
+	case !isNewComparison(before.Comparison, c):
+	case c.IsComplete():
+		w.add(core.TopicService, notable, about, "the copy of the volumes of %s on %s is verified", now.Service, now.Node)
+	default:
+		w.add(core.TopicService, warning, about, "the copy of the volumes of %s on %s is not verified%s",
+			now.Service, now.Node, withReason(c.Failure))
+	}
+
+	if before.State == now.State {
 		return
 	}
 	level := warning
 	if now.State == core.ReplicaCurrent {
 		level = notable
 	}
-	w.add(core.TopicService, level, core.Notice{Service: now.Service, Node: now.Node},
-		"the copy of the volumes of %s on %s is %s", now.Service, now.Node, now.State)
+	w.add(core.TopicService, level, about, "the copy of the volumes of %s on %s is %s", now.Service, now.Node, now.State)
 }

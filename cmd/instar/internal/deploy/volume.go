@@ -17,7 +17,7 @@ import (
 
 func (u commands) volumeCommand() *cli.Command {
 	return &cli.Command{
-		Name: "volume", Usage: "volumes of services: list, show, snapshot, restore, move, failover, rename, remove",
+		Name: "volume", Usage: "volumes of services: list, show, snapshot, restore, move, failover, verify, rename, remove",
 		Subcommands: []*cli.Command{
 			{
 				Name: "list", Aliases: []string{"ls"}, Usage: "list volumes with their node and instances",
@@ -46,6 +46,7 @@ func (u commands) volumeCommand() *cli.Command {
 				Action: connect.Action(u.volumeRename),
 			},
 			u.volumeSnapshotCommand(), u.volumeRestoreCommand(), u.volumeMoveCommand(), u.volumeFailoverCommand(),
+			u.volumeVerifyCommand(),
 		},
 	}
 }

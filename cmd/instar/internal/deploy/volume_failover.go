@@ -177,5 +177,7 @@ func (u commands) sayCopies(v *core.VolumeView) {
 	u.Say("\ncopies %d, every %s, max_loss %s, failover %s\n", r.Copies, r.CopyEvery, r.MaxLoss, r.Failover)
 	for i := range v.Copies {
 		u.Say("copy %s\n", u.copyText(&v.Copies[i]))
+		u.sayVerified(&v.Copies[i])
 	}
+	u.sayDiffered(v.Volume.Differed)
 }

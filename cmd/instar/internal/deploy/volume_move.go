@@ -22,7 +22,7 @@ func (u commands) volumeMoveCommand() *cli.Command {
 		Description: "The data is copied while the service runs. Then its instance stops, the rest is copied, and the " +
 			"next instance starts on the other node. Requests wait meanwhile. If the move fails, the volumes stay where " +
 			"they are. Both nodes need rsync. The command waits until the service runs again; the move goes on without it.\n" +
-			"Services that share volumes move together.\n\n" +
+			"Both nodes compare the contents before the switch. Services that share volumes move together.\n\n" +
 			"Examples:\n  instar volume move db -to n2\n  instar volume move db -cancel",
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "to", Usage: "the `NODE` that gets the volumes"},
@@ -86,6 +86,7 @@ func (u commands) moveAndWait(c *cli.Context, api *client.Client, service, to st
 		err = follow.Until(u.UI, c, func(ctx context.Context) (string, error) { return leftOfMove(ctx, api, &move) })
 	}
 	if err == nil && !ui.ForPrograms(c) {
+		u.sayMoveComparison(&move)
 		u.SayDone("moved %s%s\n", describeMove(&move), movePauseText(&move))
 	}
 	return move, err
@@ -138,6 +139,9 @@ func moveText(m *core.VolumeMove) string {
 	case core.VolumeWaiting:
 		if m.Awaits != "" {
 			return "the move to " + m.To + " waits for the end of " + m.Awaits
+		}
+		if m.Progress.Compared > 0 {
+			return table.Size(m.Progress.Compared) + " compared with the data on " + m.To
 		}
 		if m.Progress.Total == 0 {
 			return "the data is copied to " + m.To

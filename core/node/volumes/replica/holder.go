@@ -36,8 +36,13 @@ type holder struct {
 	view    func() *state.View
 	stop    func() // returns when the holder writes nothing any more
 
-	rounds    sync.Mutex                // held during a round; guards the following three fields
+	verifying sync.Mutex // held during a comparison
+	found     findings
+
+	rounds    sync.Mutex                // held during a round; guards the fields of this paragraph
 	marks     map[string]volumedir.Mark // by directory, for those that a whole transfer has written
+	walked    map[string]time.Time      // by directory: when rsync last ended there
+	repairs   repairs
 	isStopped bool
 	failures  int // of btrfs receive, in a row
 
@@ -47,19 +52,24 @@ type holder struct {
 	interrupt func()    // ends the current round
 	failure   error     // of the last round
 	unfetched error
+	written   map[string]time.Time     // by slot: when its last round began, if that has succeeded
+	pinned    map[*verification]string // the slots that comparisons read
+	comparing *progress
 }
 
 func newHolder(n *Node, replica core.VolumeReplica, view func() *state.View) *holder {
 	return &holder{
 		Node: n, replica: replica, view: view, marks: map[string]volumedir.Mark{},
 		held: n.cfg.Dir.ReadHeld(replica.Service), interrupt: func() {}, unfetched: errFetching,
+		found:  findings{root: n.cfg.Dir, service: replica.Service},
+		walked: map[string]time.Time{}, pinned: map[*verification]string{},
 	}
 }
 
 func (h *holder) start(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	var group sync.WaitGroup
-	for _, run := range []func(context.Context){h.keepPulling, h.keepFetching, h.keepReporting} {
+	for _, run := range []func(context.Context){h.keepPulling, h.keepFetching, h.keepReporting, h.keepVerifying} {
 		group.Go(func() { run(ctx) })
 	}
 	h.stop = func() {
@@ -172,8 +182,10 @@ func (h *holder) runRound(ctx context.Context, isWanted func() bool) error {
 	}
 
 	h.locked(func() {
+		h.written = map[string]time.Time{before.Slot: h.written[before.Slot]}
 		if err == nil {
-			h.held = held
+			h.held, h.written[held.Slot] = held, h.began
+			h.repairs.rounds = max(0, h.repairs.rounds-1)
 		} else if h.failure == nil && ctx.Err() == nil {
 			h.cfg.Logger.Warn("cannot update a copy of volumes, retrying", "service", h.replica.Service, "error", err)
 		}
@@ -239,6 +251,10 @@ func (h *holder) describe() core.VolumeReplicaView {
 	stored, _ := state.VolumeReplicas.Get(h.view(), h.replica.ID())
 	h.facts.Lock()
 	defer h.facts.Unlock()
+	v.SetAside = h.cfg.Dir.Differing(h.replica.Service)
+	if p := h.comparing; p != nil {
+		v.Comparing = &core.VolumeProgress{Compared: min(p.read.Load(), p.total.Load()), Total: p.total.Load()}
+	}
 	if h.cfg.Dir.Holds(&h.held, h.replica.Volumes) {
 		v.State, v.Age, v.Method = core.ReplicaCurrent, core.Duration(ageOf(&h.held)), h.held.Method
 		switch {

@@ -24,6 +24,7 @@ const (
 	askCapture  question = "capture"  // begins a round
 	askData     question = "data"     // of one volume; the stream of btrfs or package transfer follows the answer
 	askEnd      question = "end"      // whether the data of the round has stayed unchanged
+	askListing  question = "listing"  // of one volume; package compare follows the answer; since level 12
 )
 
 // The methods of a round.
@@ -41,6 +42,9 @@ type request struct {
 	Btrfs   bool              `json:"btrfs,omitempty"`   // the holder can receive snapshots
 	Parent  string            `json:"parent,omitempty"`  // the round whose snapshots it has
 	Volume  int               `json:"volume,omitempty"`  // for askData: an index of Volumes
+	Anew    bool              `json:"anew,omitempty"`    // for askCapture: the mirror may be damaged
+	Move    string            `json:"move,omitempty"`    // for askListing: keep the hashes until this move ends
+	Limited bool              `json:"limited,omitempty"` // for askListing: read at Config.VerifyRate
 }
 
 type answer struct {

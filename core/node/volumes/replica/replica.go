@@ -7,11 +7,15 @@
 //
 // The holder measures the age of its data on its own clock. Ages are not stored: only a change of the state is (I14).
 //
+// No round proves that a copy is right. So the holder compares contents with the volumes (verify.go, listing.go) and
+// repairs the copy (repair.go): on request and by a schedule (schedule.go), and before each move (move.go).
+//
 // The package also ends all whole data that the store does not place on the node (sweep.go). It asks the other nodes
 // (evidence.go), lets package keep decide, and sets aside what may be the last or the newest data (aside.go).
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,8 +24,10 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"golang.org/x/time/rate"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/compare"
 	"github.com/instarhq/instar/core/platform/volumedir"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/retry"
@@ -45,7 +51,7 @@ type Agent interface {
 	CheckNoFormerWriter(ctx context.Context, v core.VolumeName) error
 }
 
-// Config configures a Node. All fields but Bandwidth are required.
+// Config configures a Node. All fields but Bandwidth, VerifyEvery and VerifyRate are required.
 type Config struct {
 	Node      string
 	Dir       volumedir.Dir
@@ -55,12 +61,16 @@ type Config struct {
 	Agent     func() (Agent, error)
 	Bandwidth int64 // bytes a second in each direction; 0: no limit
 	Logger    hclog.Logger
+
+	VerifyEvery time.Duration // the interval of the scheduled comparisons of this node's copies
+	VerifyRate  int64         // the bytes that this node reads for all scheduled comparisons in a second
 }
 
 // Node holds the copies of one node, and sends its volumes to the holders of theirs.
 type Node struct {
-	cfg       Config
-	bandwidth bandwidth
+	cfg        Config
+	bandwidth  bandwidth
+	verifyRate *rate.Limiter
 
 	settingAside sync.Mutex    // held while a volume snapshot is incomplete
 	wake         chan struct{} // makes Run sweep
@@ -68,13 +78,15 @@ type Node struct {
 	mu      sync.Mutex
 	holders map[string]*holder // by service
 	sources map[string]*source // by service
+	sums    map[movingVolume]*compare.Sums
 }
 
 // New returns a Node. It holds copies while Run runs.
 func New(cfg Config) *Node {
 	return &Node{
 		cfg: cfg, bandwidth: newBandwidth(cfg.Bandwidth), holders: map[string]*holder{}, sources: map[string]*source{},
-		wake: make(chan struct{}, 1),
+		wake: make(chan struct{}, 1), sums: map[movingVolume]*compare.Sums{},
+		verifyRate: rate.NewLimiter(rate.Limit(cmp.Or(cfg.VerifyRate, core.DefaultVerifyRate)), compare.MaxRead),
 	}
 }
 
@@ -93,6 +105,7 @@ func (n *Node) Run(ctx context.Context, view func() *state.View) error {
 			next = sweepEvery
 		}
 		n.dropDeletedMirrors()
+		n.dropSums()
 
 		select {
 		case <-ctx.Done():

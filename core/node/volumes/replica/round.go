@@ -20,6 +20,14 @@ const (
 	slotB = "b"
 )
 
+// spareSlot returns the slot that rsync writes while another one is whole.
+func spareSlot(whole string) string {
+	if whole == slotA {
+		return slotB
+	}
+	return slotA
+}
+
 // maxFailures is how often btrfs may refuse a stream. Then the holder asks for all data instead of the differences,
 // and after as many further failures for rsync.
 const maxFailures = 3
@@ -50,13 +58,11 @@ func (h *holder) pull(ctx context.Context, before *volumedir.Held) (volumedir.He
 	}
 
 	next := volumedir.Held{
-		Service: asked.Service, Volumes: asked.Volumes, Slot: slotA, Taken: began.Add(got.After), Method: got.Method,
-		Identities: got.Identities, Generation: state.Generation(h.view()),
+		Service: asked.Service, Volumes: asked.Volumes, Slot: spareSlot(before.Slot), Taken: began.Add(got.After),
+		Method: got.Method, Identities: got.Identities, Generation: state.Generation(h.view()),
 	}
 	if got.Method == byBtrfs {
 		next.Slot = asked.Round
-	} else if before.Slot == slotA {
-		next.Slot = slotB
 	}
 	for i, v := range asked.Volumes {
 		asked.Ask, asked.Volume = askData, i
@@ -85,9 +91,10 @@ func (h *holder) prepare(ctx context.Context, before *volumedir.Held) (request, 
 	dir := h.cfg.Dir
 	asked := request{
 		Ask: askCapture, Service: h.replica.Service, Volumes: h.replica.Volumes, Round: rand.Text(),
-		Btrfs: h.failures < 2*maxFailures,
+		Btrfs: h.failures < 2*maxFailures, Anew: h.repairs.rounds == repairRounds,
 	}
-	if before.Method == byBtrfs && h.failures < maxFailures && dir.Holds(before, asked.Volumes) {
+	isTrusted := h.failures < maxFailures && !asked.Anew
+	if before.Method == byBtrfs && isTrusted && dir.Holds(before, asked.Volumes) {
 		asked.Parent = before.Slot
 	}
 	for _, v := range asked.Volumes {
@@ -95,7 +102,7 @@ func (h *holder) prepare(ctx context.Context, before *volumedir.Held) (request, 
 		err := dir.Prepare(v.Service, v.Name)
 		mayAllBeWhole := before.IsUnreadable && slots.Has(".") // they stay until the source answers
 		if err == nil && !mayAllBeWhole {
-			err = slots.KeepOnly(ctx, before.Slot, slotA, slotB)
+			err = slots.KeepOnly(ctx, h.withPinned(before.Slot, slotA, slotB)...)
 		}
 		if err == nil {
 			err = slots.CheckRoom(0) // the source need not freeze its programs for a full disk
@@ -112,9 +119,13 @@ func (h *holder) prepare(ctx context.Context, before *volumedir.Held) (request, 
 func (h *holder) pullVolume(ctx context.Context, asked *request, whole string, next *volumedir.Held, size int64) error {
 	slots := h.cfg.Dir.ReplicaSlots(asked.Volumes[asked.Volume])
 	to := slots.Path(next.Slot)
-	if err := slots.KeepOnly(ctx, whole, next.Slot); err != nil {
+	if err := slots.KeepOnly(ctx, h.withPinned(whole, next.Slot)...); err != nil {
 		return err
 	}
+	if h.repairs.rounds > 0 {
+		removeDamaged(to, h.repairs.paths[asked.Volumes[asked.Volume]])
+	}
+
 	dial := func(ctx context.Context) (net.Conn, error) {
 		conn, _, err := h.open(ctx, h.replica.Source, asked)
 		if err != nil {
@@ -159,9 +170,11 @@ func (h *holder) pullVolume(ctx context.Context, asked *request, whole string, n
 			return err
 		}
 	}
+
+	h.checkBeforeWalk(ctx, asked.Volumes[asked.Volume], to)
 	mark, err := transfer.PullBlocks(ctx, dial, to, since)
 	if err == nil {
-		h.marks[to] = mark
+		h.marks[to], h.walked[to] = mark, time.Now()
 	}
 	return err
 }

@@ -110,6 +110,9 @@ func (n *Node) Serve(ctx context.Context, conn net.Conn, peer string) error {
 	if asked.Ask == askIdentity && len(asked.Volumes) == 1 {
 		return message.Write(conn, n.answerIdentity(asked.Volumes[0]))
 	}
+	if asked.Ask == askListing && len(asked.Volumes) == 1 {
+		return n.serveListing(ctx, conn, peer, &asked)
+	}
 
 	began := time.Now()
 	replica, _ := state.VolumeReplicas.Get(n.cfg.State.View(), core.VolumeReplicaID(asked.Service, peer))
@@ -169,6 +172,12 @@ func (n *Node) capture(ctx context.Context, s *source, replica *core.VolumeRepli
 			return capture{}, err
 		}
 	}
+	for _, v := range replica.Volumes {
+		if asked.Anew { // the first pass of a new mirror compares all contents
+			s.dropMirror(n.cfg.Dir.MirrorSlots(v, replica.Node))
+		}
+	}
+
 	job := &captureJob{Node: n, source: s, replica: replica, result: capture{round: asked.Round}}
 	err := job.run(ctx, asked)
 	if err != nil {

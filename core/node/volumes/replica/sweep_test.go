@@ -41,7 +41,7 @@ func newLeftover(t *testing.T) *leftover {
 	l.n1, l.n2 = newNode("n1"), newNode("n2")
 
 	// The volume has moved from n2 to n1.
-	move := core.VolumeHandover{Number: 1, From: "n2", Move: "1-a", Generation: 1, Taken: time.Now()}
+	move := core.VolumeHandover{Number: 1, From: "n2", Move: "1-a", Generation: 1, Taken: time.Now(), Compared: true}
 	l.volume = core.Volume{
 		Format: 1, Service: "db", Name: "data", Node: "n1", Number: 2, Arrives: move.Move,
 		Past: &core.VolumePast{Handovers: []core.VolumeHandover{move}},

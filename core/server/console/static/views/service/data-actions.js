@@ -18,6 +18,15 @@ export function snapshotButton(service) {
   });
 }
 
+export function verifyButton(service) {
+  return changeButton({
+    label: 'Verify the copies',
+    title: `Verify the copies of ${service}`,
+    effect: 'The nodes read all files while the service runs. A file that differs is set aside, and copied again.',
+    send: (options) => write('POST', `services/${service}/volume-verification`, options),
+  });
+}
+
 export function restoreSnapshotButton({ service, name, volumes, taken, created }) {
   const path = `services/${service}/volume-snapshots/${name}/restore`;
   return changeButton({

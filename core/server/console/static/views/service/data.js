@@ -27,12 +27,15 @@ export function dataTab(page, service) {
   function render({ volumes, snapshots, move, restore, repository, jobs, catalog }) {
     if (volumes.length + snapshots.length === 0) return card('Volumes', empty('The service has no volume.'));
     const own = volumes.filter(({ volume }) => volume.service === service);
+    const differed = volumes.find(({ volume }) => volume.differed)?.volume.differed;
     const restores = jobs?.filter((job) => job.service === service);
     return [
       move && moveCallout(move),
+      differed && differenceCallout(differed),
       restore && progressCallout(`The restore of ${restore.snapshot}`, restore),
       card('Volumes', volumeTable(volumes, repository),
-        canOperate() && own.some(({ copies }) => copies) && actions.failoverButton(service)),
+        canOperate() && own.some(({ copies }) => copies)
+          && [actions.verifyButton(service), actions.failoverButton(service)]),
       card('Snapshots', snapshotTable(service, snapshots),
         canDeploy(service) && own.length > 0 && actions.snapshotButton(service)),
       repository && canAudit() && card('Backups', serviceBackups(service, catalog), link('#/backups', 'Repository')),
@@ -55,8 +58,28 @@ function moveCallout(move) {
     move.awaits && h('p', move.awaits), canOperate() && actions.withdrawButton(move, what));
 }
 
-function copyLine({ node, state, age, trouble }) {
-  return h('p', `${node} `, badge(state), ' ', age && muted(`${period(age)} old`), trouble && ` · ${trouble}`);
+/** A VolumeComparison that has found differences. */
+function differenceCallout({ node, ended, differences, examples, set_aside: aside }) {
+  return callout('warn', [`The copy on ${node} differed `, ago(ended)],
+    examples.map((text) => h('p', text)),
+    differences > examples.length && h('p', `And ${differences - examples.length} more.`),
+    aside && h('p', `Either side may have been damaged. The copy's files are on ${node} in ${aside}.`));
+}
+
+/** When a VolumeReplicaView was last compared with its volumes. */
+function verifiedLine({ verified, comparison, comparing, requested }) {
+  return h('p.muted', verified ? ['last verified ', ago(verified)] : 'never verified',
+    comparison?.changing && ` · files that kept changing: ${comparison.changing}`,
+    comparison?.failure && ` · the last comparison failed: ${comparison.failure}`,
+    (comparing || requested) && ' · a comparison runs');
+}
+
+function copyLine(copy) {
+  const { node, state, age, trouble } = copy;
+  return [
+    h('p', `${node} `, badge(state), ' ', age && muted(`${period(age)} old`), trouble && ` · ${trouble}`),
+    verifiedLine(copy),
+  ];
 }
 
 function volumeTable(rows, repository) {
