@@ -47,7 +47,7 @@ type Change struct {
 var (
 	stageComplete = stage{
 		authorize, normalise, checkNewAddresses, pinArtifacts, pinUploads, checkUsers, askDrivers, findSignatures,
-		describeImages, findOutsideData, sealValues,
+		describeImages, checkMovedVolumes, findOutsideData, sealValues,
 	}
 	stagePlan = stage{
 		planDeclaredSecrets, putFoundVolumes, keepDerived, planServices, checkExpected, markDropped, planEnvironments,

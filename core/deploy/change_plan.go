@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
 )
@@ -47,7 +48,7 @@ func planServices(_ context.Context, a *attempt) error {
 		sp.Origin, sp.Image = a.origins[d.Name], a.images[d.Name]
 		if a.onlyPlan && !a.Derived {
 			limits := core.LimitsNotKept(&d.Spec, state.Nodes.All(a.r))
-			sp.Warnings = slices.Concat(sp.Warnings, a.warnings[d.Name], warnOfImage(&sp, &d.Spec), limits)
+			sp.Warnings = slices.Concat(sp.Warnings, a.warnings[d.Name], planning.WarnOfImage(&sp, &d.Spec), limits)
 			warnOfSource(a.r, a.Meta.Principal, &sp)
 			spec.AddConfigTexts(sp.Diff, a.findConfig)
 		}
@@ -132,7 +133,7 @@ func (e *Engine) planService(r state.Reader, declared *core.Declared) (core.Serv
 		sp.Warnings = append(sp.Warnings, warnNotHeld(r, &d.Spec)...)
 		sp.Warnings = append(sp.Warnings, warnOfUnseenErrors(&d.Spec)...)
 		sp.Warnings = append(sp.Warnings, warnOfLeftData(r, &d)...)
-		sp.Volumes = volumesAt(r, &d)
+		sp.Volumes = planning.DescribeVolumes(r, &d)
 		sp.Certificates = describeMissingCertificates(r, &d.Spec)
 	}
 	if p, kept := PatchedVersion(r, d.Name); kept && p.Source == d.Spec.Artifact.Source {

@@ -116,27 +116,6 @@ func describeMissingCertificates(r state.Reader, s *core.Spec) (lines []string) 
 	return lines
 }
 
-// volumesAt lists the nodes of a service's volumes, where its instances must run.
-func volumesAt(r state.Reader, d *core.Declared) (lines []string) {
-	for i := range d.Spec.Volumes {
-		vol, ok := state.Volumes.Get(r, d.Spec.Volumes[i].ID(d.Name))
-		if !ok || !vol.Exists() || !d.Spec.Volumes[i].StaysOnNode() {
-			continue
-		}
-		line := fmt.Sprintf("volume %s is on node %s", vol.ID(), vol.Node)
-		if trouble := state.VolumeView(r, vol).Trouble; trouble != "" {
-			line += ": " + trouble
-		}
-		if vol.IsAdopting() && d.Spec.Volumes[i].Source == "" {
-			line += "; it adopts a copy of " + vol.Adopts.Source + ", which stays unchanged"
-		} else if d.Spec.Volumes[i].Snapshot {
-			line += "; a snapshot is taken before the new revision starts"
-		}
-		lines = append(lines, line)
-	}
-	return lines
-}
-
 // tasksOf lists the tasks that a rollout to a revision runs, with their moments.
 func tasksOf(s *core.Spec) (out []string) {
 	for _, when := range []core.TaskMoment{core.TaskBeforeStart, core.TaskBeforeSwitch, core.TaskAfterSwitch} {

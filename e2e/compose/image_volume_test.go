@@ -71,6 +71,41 @@ func TestImageMovesItsVolume(t *testing.T) {
 	s.instar(1, "apply -yes -prune", "instar volume rename shop-db/data shop-pg/data")
 }
 
+func TestImageMovesItsVolumeInHCL(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	s := newStoreSite(t, "data:/pg/data")
+	declare := func(tag, more string) {
+		s.write("db.hcl", quickly("db", fmt.Sprintf(`artifact { source = "127.0.0.1:1/store:%s" }
+			compute "docker" {}
+			env = { WORD = %[1]q }
+			port "http" { number = 80 }
+			volume "data" { path = "/pg/data" }
+			%s`, tag, more)))
+	}
+	declare("17", "")
+	s.instar(0, "apply -yes db.hcl", "volume db/data is new")
+
+	for _, tag := range []string{"around", "inside", "beside"} {
+		declare(tag, "")
+		s.instar(1, "apply -yes db.hcl", "may not find its data", "start_without")
+	}
+
+	t.Log("a patch finds such an image under the old tag")
+	harness.LoadImage(t, s.engines[0], "store:17", []dockertest.File{harness.ImageFile("start", storeStart)},
+		"VOLUME /srv", "ENV DIR=/srv", "ENV PATCHED=1", `CMD ["/start"]`)
+	if _, out := s.try("patch run db -yes"); !strings.Contains(out, "may not find its data") {
+		t.Error(out)
+	}
+
+	declare("beside", `start_without = ["path:/srv"]`)
+	s.instar(0, "apply -yes db.hcl")
+
+	t.Log("the next image has the same VOLUME")
+	declare("17", "")
+	s.instar(0, "apply -yes db.hcl")
+}
+
 func TestMountAboveTheVolumeOfAnImage(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()

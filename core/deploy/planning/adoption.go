@@ -37,8 +37,10 @@ func finishAdoptions(tx *state.Tx, view *rollout.View, d *rollout.Decision, now 
 // hasUsed reports whether an instance or a task of a revision has worked with a volume since a time.
 func hasUsed(r state.Reader, view *rollout.View, revision int, v *core.VolumeSpec, since time.Time) bool {
 	for _, run := range state.TaskRuns.By(r, state.ByService, view.Service.Name) {
-		hasVolume := v.Shared && run.Revision == revision && !run.Created.Before(since)
-		if hasVolume && run.State == core.TaskSucceeded {
+		hasVolume := (v.Shared || run.AllVolumes) && run.Revision == revision && !run.Created.Before(since)
+		// What a person has changed counts, whatever the exit code of the command.
+		wasUsedByHand := run.By != "" && slices.ContainsFunc(run.Attempts, hasRun)
+		if hasVolume && (run.State == core.TaskSucceeded || wasUsedByHand) {
 			return true
 		}
 	}
@@ -47,6 +49,9 @@ func hasUsed(r state.Reader, view *rollout.View, revision int, v *core.VolumeSpe
 		return inst.Revision == revision && inst.Status.Verified && inst.Desired == core.DesiredRun
 	})
 }
+
+// hasRun reports whether the command of an attempt has started. Its volumes were complete by then.
+func hasRun(a core.TaskAttempt) bool { return !a.Running.IsZero() }
 
 // renewAdoptions makes a new rollout copy the originals again, because they may have been used since an earlier one
 // failed. The node sets the earlier copy aside (I15).

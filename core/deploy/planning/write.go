@@ -126,6 +126,7 @@ func changesInstances(view *rollout.View, d *rollout.Decision) bool {
 func (w *Writer) Advance(tx *state.Tx, view rollout.View, change rollout.Change) []string {
 	w.writeChange(tx, &view, &change)
 	if change.Begun != nil {
+		finishAdoptions(tx, &view, &rollout.Decision{}, w.Now) // the loop may not have seen the last session yet
 		renewAdoptions(tx, &view, change.Begun)
 	}
 	view = view.With(change)

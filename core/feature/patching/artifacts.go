@@ -65,11 +65,17 @@ func (f *Feature) newer(ctx context.Context, rev *core.Revision, follow string) 
 	}
 	artifact.Digest = ""
 	pinned, err := f.Artifacts.Resolve(ctx, rev.Spec.Compute, artifact)
-	if err == nil && pinned.Digest == "" {
+	if err != nil {
+		return pinned, err
+	}
+	if pinned.Digest == "" {
 		return pinned, core.Errorf(core.CodeInternal, "driver %s pinned artifact %q without a digest",
 			rev.Spec.Compute.Driver, artifact.Source)
 	}
-	return pinned, err
+
+	next := core.Declared{Name: rev.Service, Spec: rev.Spec}
+	next.Spec.Artifact = pinned
+	return pinned, f.Engine.CheckMovedVolume(ctx, &next)
 }
 
 // newestVersion returns the source of the newest version that a rule allows.

@@ -2,6 +2,7 @@ package problems
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
@@ -10,7 +11,10 @@ import (
 // setAsideRisks returns a notice for each volume snapshot with data that its volume may lack (I15).
 func setAsideRisks(v *state.View) (out []core.Risk) {
 	for id, s := range state.VolumeSnapshots.All(v) {
-		if !s.Abandoned || state.WithLoss(v, s).State != core.VolumeSaved {
+		// A restore of lost data has replaced nothing, and the snapshots of rollouts expire.
+		hasFiles := slices.ContainsFunc(s.Volumes, func(c core.VolumeCopy) bool { return c.Files > 0 })
+		isUndo := s.PrecedesRestore() && hasFiles && s.Rollout == ""
+		if stays := s.Abandoned || isUndo; !stays || state.WithLoss(v, s).State != core.VolumeSaved {
 			continue
 		}
 

@@ -1,4 +1,4 @@
-package deploy
+package planning
 
 import (
 	"strings"
@@ -28,7 +28,7 @@ func TestPlanNamesWhatOnlyTheImageDeclares(t *testing.T) {
 		"a port":         {port, core.Spec{Ports: []core.Port{{Number: 80}}}, ""},
 		"unreadable":     {core.Image{Unknown: "no answer"}, core.Spec{}, "no answer"},
 	} {
-		got := strings.Join(warnOfImage(&core.ServicePlan{Action: core.ActionCreate, Image: &test.image}, &test.spec), "")
+		got := strings.Join(WarnOfImage(&core.ServicePlan{Action: core.ActionCreate, Image: &test.image}, &test.spec), "")
 		if !strings.Contains(got, test.want) || test.want == "" && got != "" {
 			t.Errorf("%s: the plan warns %q, want %q", name, got, test.want)
 		}
