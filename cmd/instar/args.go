@@ -3,9 +3,11 @@ package main
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/core/spec"
 )
 
@@ -73,7 +75,8 @@ func isFlag(word string) bool {
 	return len(word) > 1 && word[0] == '-' && word != "--"
 }
 
-// plainDuration rewrites the value of a duration for the flag package, which does not know days.
+// plainDuration rewrites the value of a duration for the flag package, which does not know days. -since also takes
+// a time, as it does in the commands where it is no duration.
 func plainDuration(flags []cli.Flag, args []string) []string {
 	name, value, joined := strings.Cut(args[0], "=")
 	if !joined && len(args) > 1 {
@@ -85,6 +88,9 @@ func plainDuration(flags []cli.Flag, args []string) []string {
 		}
 		if d, err := spec.ParseDuration(value); err == nil {
 			return []string{name + "=" + d.String()}
+		}
+		if at, _ := ui.ParseTime(value, time.Local); !at.IsZero() && slices.Contains(f.Names(), "since") {
+			return []string{name + "=" + (time.Since(at).Truncate(time.Second) + time.Second).String()}
 		}
 	}
 	return args

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -28,7 +29,7 @@ func (u commands) checkpointCommand() *cli.Command {
 					"  instar checkpoint create monday -at 2026-11-23T08:00:00Z",
 				Flags: []cli.Flag{
 					&cli.StringFlag{
-						Name: "at", Usage: "the `POINT` in the log: the number of a record or an RFC 3339 time (default: now)",
+						Name: "at", Usage: "the `POINT` in the log: the number of a record or a time (default: now)",
 					}, reason,
 				}, Action: connect.OneArgument("checkpoint", u.checkpointCreate),
 			},
@@ -56,25 +57,38 @@ func (u commands) checkpointCommand() *cli.Command {
 	}
 }
 
-// point reads a checkpoint's name, a record's number, or a time.
-func point(text string) core.Point {
+// point reads a record's number or a time. An empty text is the zero value.
+func point(text string) (core.Point, error) {
 	if seq, err := strconv.ParseUint(text, 10, 64); err == nil {
-		return core.Point{Seq: seq}
+		return core.Point{Seq: seq}, nil
 	}
-	if at, err := time.Parse(time.RFC3339Nano, text); err == nil {
-		return core.Point{Time: at}
+	at, err := ui.ParseTime(text, time.Local)
+	return core.Point{Time: at}, err
+}
+
+// pointOrName also reads the name of a checkpoint. A text such as 2026-03-01 or 2h is one if that checkpoint exists.
+func pointOrName(c *cli.Context, api *client.Client, text string) (core.Point, error) {
+	at, err := point(text)
+	isValid := err == nil
+	if at.Seq != 0 || core.CheckName("checkpoint", text) != nil {
+		return at, err
 	}
-	return core.Point{Checkpoint: text}
+
+	if isValid {
+		all, err := connect.All(c.Context, api.Checkpoints, client.List{})
+		if !slices.ContainsFunc(all, func(p core.Checkpoint) bool { return p.Name == text }) {
+			return at, err
+		}
+	}
+	return core.Point{Checkpoint: text}, nil
 }
 
 func (u commands) checkpointCreate(c *cli.Context, api *client.Client, name string) error {
-	var at core.Point
-	if text := c.String("at"); text != "" {
-		at = point(text)
-		if at.Checkpoint != "" {
-			return ui.Usage("-at %s is neither the number of a record nor an RFC 3339 time", text)
-		}
+	at, err := point(c.String("at"))
+	if err != nil {
+		return err
 	}
+
 	receipt, err := api.CreateCheckpoint(c.Context, connect.Write(c), name, at)
 	if err != nil {
 		return err
@@ -99,7 +113,11 @@ func (u commands) checkpointList(c *cli.Context, api *client.Client) error {
 }
 
 func (u commands) checkpointRestore(c *cli.Context, api *client.Client, text string) error {
-	to := point(text)
+	to, err := pointOrName(c, api, text)
+	if err != nil {
+		return err
+	}
+
 	plan, err := api.PlanReturnFor(c.Context, c.String("reason"), to)
 	if err != nil {
 		return err

@@ -172,8 +172,8 @@ func verifyFlags() []cli.Flag {
 		&cli.StringFlag{Name: "invalid-query", Usage: "metrics: a query that the backend refuses"},
 		&cli.StringFlag{Name: "stale-query", Usage: "metrics: a query whose latest sample is older than the window"},
 		&cli.Float64Flag{Name: "want", Usage: "metrics: the value of every sample of -query"},
-		&cli.TimestampFlag{
-			Name: "at", Layout: time.RFC3339,
+		&cli.StringFlag{
+			Name:  "at",
 			Usage: "metrics: the end of the window, for example 2026-11-23T05:00:00Z (default: now)",
 		},
 		&cli.DurationFlag{Name: "window", Usage: "metrics: the length of the window", Value: time.Minute},
@@ -234,9 +234,13 @@ func verifyOptions(c *cli.Context) (verify.Options, error) {
 	if !c.IsSet("patience") {
 		o.Patience = 0
 	}
-	if at := c.Timestamp("at"); at != nil {
-		o.At = *at
+
+	at, err := ui.ParseTime(c.String("at"), time.Local)
+	if err != nil {
+		return o, err
 	}
+	o.At = at
+
 	if c.IsSet("want") {
 		want := c.Float64("want")
 		o.Want = &want

@@ -189,9 +189,9 @@ func (u commands) policyEval(c *cli.Context) error {
 	now := time.Now()
 	if at := c.String("at"); at != "" {
 		var err error
-		now, err = time.Parse(time.RFC3339, at)
+		now, err = ui.ParseTime(at, time.Local)
 		if err != nil {
-			return ui.Usage("%q is not a valid time", at).WithHint("example: 2026-12-19T18:00:00+01:00")
+			return err
 		}
 	}
 	var set core.Set

@@ -63,10 +63,18 @@ func ParseTime(text string, zone *time.Location) (time.Time, error) {
 	if d, err := spec.ParseDuration(text); err == nil {
 		return time.Now().Add(-d), nil
 	}
-	for _, layout := range []string{
-		time.RFC3339, "2006-01-02 15:04:05", "2006-01-02T15:04:05", "2006-01-02 15:04", "2006-01-02T15:04", time.DateOnly,
-	} {
-		if t, err := time.ParseInLocation(layout, text, zone); err == nil {
+
+	// instar prints times with a space, and some with the name of their zone. Other names are ambiguous.
+	plain := strings.Replace(strings.ToUpper(strings.TrimSpace(text)), " ", "T", 1)
+	plain = strings.Replace(plain, " UTC", "Z", 1)
+	for _, layout := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
+		for _, offset := range []string{"", "Z07:00", " Z07:00", "Z0700", " Z0700", "Z07"} {
+			isDayWithOffset := layout == time.DateOnly && offset != ""
+			if t, err := time.ParseInLocation(layout+offset, plain, zone); err == nil && !isDayWithOffset {
+				return t, nil
+			}
+		}
+		if t, err := time.ParseInLocation(layout+" MST", plain, zone); err == nil && t.Location() == zone {
 			return t, nil
 		}
 	}
