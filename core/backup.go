@@ -45,9 +45,18 @@ type BackupRepository struct {
 	Failing map[BackupAction]Failing `json:"failing,omitempty"`
 	// Drills has the results of the drills of its newest backups, by service. Since level 11.
 	Drills map[string]LastDrill `json:"drills,omitempty"`
+	// Misdated has the times of backups that were found to be in the future, by name.
+	Misdated map[string]time.Time `json:"misdated,omitempty"`
 	// Warnings name the nodes that cannot use the repository. Only the answer to a BackupInit has them.
 	Warnings []string `json:"warnings,omitempty"`
 }
+
+// BackupScheduledCheck is the key in BackupRepository.Failing for a check of a schedule that could not finish. Damage
+// that such a check finds has the key BackupCheck.
+const BackupScheduledCheck BackupAction = "scheduled_check"
+
+// IsFuture reports whether the date of some data is too far ahead for clocks that are about right.
+func IsFuture(date, now time.Time) bool { return date.After(now.Add(5 * time.Minute)) }
 
 // NoteSaved adds the volumes of a part to Saved.
 func (r *BackupRepository) NoteSaved(p *BackupPart) {
@@ -96,6 +105,9 @@ type BackupSchedule struct {
 	// Drill follows each of its backups; nil: none. Drilled is when it was set, or has last run. Since level 11.
 	Drill   *BackupDrillRequest `json:"drill,omitempty"`
 	Drilled time.Time           `json:"drilled,omitzero" readOnly:"true"`
+	// A check of a share of the data follows each of its backups. Checks counts them. Since level 12.
+	CheckWithin *Duration `json:"check_within,omitempty" doc:"The time in which its checks read all data; default: 30 days; 0: no checks"`
+	Checks      int       `json:"checks,omitempty" readOnly:"true"`
 }
 
 // BackupKeep says how many backups of a schedule stay: the latest ones, and the last one of each of the latest days,
@@ -118,6 +130,8 @@ type BackupSummary struct {
 	Services  []string  `json:"services,omitempty"` // that have data in it
 	Lacks     []string  `json:"lacks,omitempty"`    // each BackupGap.What; none: it is complete
 	Bytes     int64     `json:"bytes"`              // of its parts, before deduplication
+	// Damaged has those of Lacks that were saved, and that the store has lost or changed since.
+	Damaged []string `json:"damaged,omitempty"`
 }
 
 // BackupList has the backups of a repository, the newest first.
@@ -154,6 +168,7 @@ type BackupGap struct {
 const (
 	SecretsContent   = "secrets"
 	ArtifactsContent = "artifacts"
+	StateContent     = "state of the cluster"
 )
 
 // VolumeContent returns the BackupGap.What of the volume with a VolumeID.

@@ -1,5 +1,5 @@
-// Package retention decides when a backup is due, and which backups have expired. restic's own policies would judge
-// each part of a backup by itself.
+// Package retention decides when a backup is due, which backups have expired or must stay, and what is wrong with a
+// repository. restic's own policies would judge each part of a backup by itself.
 package retention
 
 import (
@@ -42,9 +42,12 @@ func Expired(schedules []core.BackupSchedule, backups []core.BackupSummary) (nam
 // LastGood says, by name, why a backup must not expire: all newer ones may be useless (I15).
 func LastGood(r *core.BackupRepository, backups []core.BackupSummary) map[string]string {
 	reasons := map[string]string{}
-	if check, fails := r.Failing[core.BackupCheck]; fails {
+	check, checkFails := r.Failing[core.BackupCheck]
+	if checkFails {
+		isEarlier := false
 		for _, b := range backups {
-			if b.Time.Before(check.Since) {
+			isEarlier = isEarlier || b.Time.Before(check.Since)
+			if isEarlier {
 				reasons[b.Name] = "a check has failed, and newer backups may be damaged"
 			}
 		}
@@ -53,12 +56,32 @@ func LastGood(r *core.BackupRepository, backups []core.BackupSummary) map[string
 	for _, service := range slices.Sorted(maps.Keys(r.Drills)) {
 		last := r.Drills[service]
 		// One drill by hand must not keep a backup forever.
-		isInDoubt := last.Outcome == core.DrillFailed || hasScheduledDrill(r, service)
+		isInDoubt := checkFails || last.Outcome == core.DrillFailed || hasScheduledDrill(r, service)
 		if isInDoubt && last.GoodBackup != "" {
 			reasons[last.GoodBackup] = "it is the last one with a good drill of " + service
 		}
 	}
 	return reasons
+}
+
+// CheckRemoval refuses to remove a backup by hand that may be the last good one. It allows more than LastGood: a check
+// passes only when the damaged backups are gone, and a scheduled drill by itself is no reason for doubt.
+func CheckRemoval(r *core.BackupRepository, backups []core.BackupSummary, name string) error {
+	_, checkFails := r.Failing[core.BackupCheck]
+	for _, service := range slices.Sorted(maps.Keys(r.Drills)) {
+		if last := r.Drills[service]; last.Fallback() == name || checkFails && last.GoodBackup == name {
+			return core.Errorf(core.CodeConflict, "%s is the last backup with a good drill of %s", name, service).
+				WithHint("it can go when a newer one passes: `instar backup create`, then `instar backup drill %s`", service)
+		}
+	}
+
+	isUndamaged := func(b core.BackupSummary) bool { return b.Name == name && len(b.Damaged) == 0 }
+	if why := LastGood(r, backups)[name]; checkFails && why != "" && slices.ContainsFunc(backups, isUndamaged) {
+		return core.Errorf(core.CodeConflict, "%s may be the last good backup: %s", name, why).
+			WithHint("it can go when `instar backup check` passes. First make a new backup, and remove those that " +
+				"`instar backup list` shows as damaged")
+	}
+	return nil
 }
 
 func hasScheduledDrill(r *core.BackupRepository, service string) bool {
@@ -71,22 +94,27 @@ func where(all []core.BackupSummary, passes func(core.BackupSummary) bool) []cor
 	return slices.DeleteFunc(slices.Clone(all), func(b core.BackupSummary) bool { return !passes(b) })
 }
 
-// keep returns the names of the backups that one of the rules keeps.
+// keep returns the names of the backups that one of the rules keeps. One that is dated after the newest has no known
+// period, so it takes the place of no other.
 func keep(k core.BackupKeep, zone *time.Location, backups []core.BackupSummary) (names []string) {
 	left := [...]int{k.Last, k.Daily, k.Weekly, k.Monthly, k.Yearly}
-	var previous [len(left)]string
+	var filled [len(left)][]string
 	for _, b := range backups {
 		at := b.Time.In(zone)
 		periods := [...]string{
 			b.Name, at.Format(time.DateOnly), fmt.Sprint(at.ISOWeek()), at.Format("2006-01"), at.Format("2006"),
 		}
+
 		for rule, period := range periods {
-			if left[rule] > 0 && period != previous[rule] {
-				left[rule]--
-				names = append(names, b.Name)
+			if left[rule] == 0 || slices.Contains(filled[rule], period) {
+				continue
+			}
+
+			names = append(names, b.Name)
+			if period == b.Name || !b.Time.After(backups[0].Time) {
+				left[rule], filled[rule] = left[rule]-1, append(filled[rule], period)
 			}
 		}
-		previous = periods
 	}
 	return names
 }
@@ -104,6 +132,25 @@ func firstAfter(s *core.BackupSchedule, at time.Time) time.Time {
 		at = s.Since
 	}
 	return times.Next(at)
+}
+
+const (
+	defaultCheckWithin = 30 * 24 * time.Hour
+	maxCheckShares     = 256 // restic's limit
+)
+
+// CheckShares returns how many checks of a schedule read all data together; 0: it has no checks.
+func CheckShares(s *core.BackupSchedule) (shares int) {
+	within := defaultCheckWithin
+	if s.CheckWithin != nil {
+		within = s.CheckWithin.Std()
+	}
+
+	at := firstAfter(s, s.Since)
+	for end := at.Add(within); at.Before(end) && shares < maxCheckShares; at = firstAfter(s, at) {
+		shares++
+	}
+	return shares
 }
 
 // grace is the time that a backup may take before it is overdue.

@@ -22,6 +22,9 @@ func TestExpired(t *testing.T) {
 		{core.BackupKeep{Daily: 1, Monthly: 2}, "", "03-02t03 03-01t03 02-28t03 01-31t03", "03-01t03 01-31t03"},
 		{core.BackupKeep{Last: 1}, "", "03-04t03/a 03-03t03/a 03-02t03 03-01t03", "03-03t03 03-01t03"},
 		{core.BackupKeep{Last: 1}, "", "03-03t03/a/b 03-02t03/a 03-01t03/a", "03-01t03"},
+		// One clock was ahead.
+		{core.BackupKeep{Last: 1}, "", "03-02t05 04-01t04 03-02t03", "04-01t04 03-02t03"},
+		{core.BackupKeep{Monthly: 2}, "", "03-02t05 04-01t04 03-02t03 02-28t03 01-31t03", "03-02t03 01-31t03"},
 	} {
 		var backups []core.BackupSummary
 		for text := range strings.FieldsSeq(c.backups) {
@@ -75,6 +78,20 @@ func TestLastGood(t *testing.T) {
 		}
 		if got := strings.Join(slices.Sorted(maps.Keys(LastGood(r, backups))), " "); got != c.want {
 			t.Errorf("%s: %q stay, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestCheckShares(t *testing.T) {
+	for at, want := range map[string]int{"@daily": 30, "@weekly": 5, "@yearly": 1, "@hourly": 256} {
+		s := core.BackupSchedule{At: at, Since: time.Unix(1<<30, 0)}
+		if got := CheckShares(&s); got != want {
+			t.Errorf("%s: %d shares, want %d", at, got, want)
+		}
+
+		s.CheckWithin = new(core.Duration)
+		if got := CheckShares(&s); got != 0 {
+			t.Errorf("%s without checks: %d shares", at, got)
 		}
 	}
 }

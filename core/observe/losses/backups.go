@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -57,22 +58,22 @@ func (f *Facts) ofRepository() []core.Risk {
 	if !there {
 		return nil
 	}
-	const inspect = "instar backup status says why"
+
 	last := fmt.Sprintf("the last complete backup is %s old", f.age(r.Complete))
 	if r.Complete.IsZero() {
 		last = "the cluster has made no complete backup"
+	} else if core.IsFuture(r.Complete, f.Now) {
+		last = "the age of the last complete backup is unknown"
 	}
-	_, checkFails := r.Failing[core.BackupCheck]
-	_, backupFails := r.Failing[core.BackupCreate]
-	switch deadline := retention.Deadline(&r); {
-	case checkFails:
-		return finding(core.SeverityCritical, inspect, "%s, and the check of the repository fails", last)
-	case r.Paused:
-		return finding(core.SeverityWarning, "instar backup resume", "%s, and backups are paused", last)
-	case !deadline.IsZero() && f.Now.After(deadline):
-		return finding(core.SeverityCritical, inspect, "%s, and the next one is overdue", last)
-	case backupFails:
-		return finding(core.SeverityWarning, inspect, "%s, and the last attempt has failed", last)
+
+	found := retention.Judge(&r, f.Now)
+	var summaries []string
+	for _, each := range found {
+		summaries = append(summaries, each.Summary)
+	}
+	switch {
+	case len(found) > 0:
+		return finding(found[0].Severity, found[0].Hint, "%s, and %s", last, strings.Join(summaries, "; "))
 	case r.Complete.IsZero():
 		return finding(core.SeverityWarning, "instar backup create", "%s", last)
 	case len(r.Schedules) == 0:

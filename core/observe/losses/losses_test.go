@@ -86,6 +86,10 @@ func TestCheck(t *testing.T) {
 		"the last attempt has failed":   failing(core.BackupCreate),
 		"check of the repository fails": failing(core.BackupCheck),
 
+		"critical the last complete backup is 21h": backup(21*time.Hour, func(r *core.BackupRepository) { r.Paused = true }),
+		"warning the age of the last complete":     backup(-30*24*time.Hour, nil),
+		"old backups cannot be deleted":            failing(core.BackupPrune),
+
 		"notice no drill": snapshot(time.Hour),
 		"notice the last drill restored a snapshot 1h":      drill(""),
 		"warning the last drill failed 1h0m0s ago: damaged": drill("damaged"),

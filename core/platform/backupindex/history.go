@@ -25,17 +25,33 @@ func (c Catalog) History(r *restic.Repository, chosen *core.Backup) *History {
 func (h *History) Backups() []core.BackupSummary { return h.catalog.Backups(h.chosen.ClusterID) }
 
 // NewestFirst compares two backups of the history, for sorting.
-func (h *History) NewestFirst(a, b *core.Backup) int { return b.Time.Compare(a.Time) }
+func (h *History) NewestFirst(a, b *core.Backup) int {
+	all := h.Backups()
+	return position(all, a.Name) - position(all, b.Name)
+}
 
 // NewestWith returns the newest backup up to the chosen one that has all of some volumes; nil: there is none. Each
-// volume is a core.VolumeContent.
+// volume is a core.VolumeContent. It returns a damaged one only if all are.
 func (h *History) NewestWith(ctx context.Context, service string, volumes ...string) (*core.Backup, error) {
-	for _, b := range h.Backups() {
-		lacksOne := slices.ContainsFunc(volumes, func(v string) bool { return slices.Contains(b.Lacks, v) })
-		if b.Time.After(h.chosen.Time) || !slices.Contains(b.Services, service) || lacksOne {
-			continue
-		}
+	var intact, damaged []core.BackupSummary
+	isWanted := func(what string) bool { return slices.Contains(volumes, what) || what == allVolumesOf(service) }
+	all := h.Backups()
+	chosen := position(all, h.chosen.Name)
+	if chosen < 0 {
+		return nil, core.Errorf(core.CodeNotFound, "backup %s has just been deleted", h.chosen.Name)
+	}
 
+	for _, b := range all[chosen:] {
+		switch {
+		case !slices.Contains(b.Services, service):
+		case slices.ContainsFunc(b.Damaged, isWanted):
+			damaged = append(damaged, b)
+		case !slices.ContainsFunc(b.Lacks, isWanted):
+			intact = append(intact, b)
+		}
+	}
+
+	for _, b := range slices.Concat(intact, damaged) {
 		if h.indexes[b.Name] == nil {
 			// A name may have opened a catalog with gaps, and only a whole one shows which earlier backup is the newest.
 			whole, err := List(ctx, h.repository)

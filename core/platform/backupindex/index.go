@@ -5,7 +5,6 @@ package backupindex
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -91,6 +90,8 @@ type Catalog []restic.Snapshot
 func List(ctx context.Context, r *restic.Repository) (Catalog, error) {
 	all, err := r.Snapshots(ctx, ownTag)
 	slices.SortStableFunc(all, func(a, b restic.Snapshot) int { return a.Time.Compare(b.Time) })
+	all = Catalog(all).WithDamage(Catalog(all).Damage().Snapshots)
+
 	failure, _ := core.AsError(err)
 	if !errors.Is(err, restic.ErrUnreadable) || failure == nil {
 		return all, err
@@ -119,30 +120,19 @@ func ListFor(ctx context.Context, r *restic.Repository, from string) (Catalog, e
 func isIndex(s *restic.Snapshot) bool { return slices.Contains(s.Tags, indexTag) }
 
 // Backups returns the backups of a cluster, the newest first; without an id, those of all clusters. A backup also
-// lacks the parts that are not in the catalog.
+// lacks the parts that are damaged, or not in the catalog.
 func (c Catalog) Backups(clusterID string) []core.BackupSummary {
 	all, parts := []core.BackupSummary{}, c.partsByBackup()
-	for _, s := range slices.Backward(c) {
-		if !isIndex(&s) || clusterID != "" && s.Value("cluster-id") != clusterID {
-			continue
-		}
-		at, err := time.Parse(time.RFC3339Nano, s.Value("time"))
-		if err != nil { // a user has changed the tag
-			at = s.Time
-		}
+	for _, s := range c.indexes(clusterID) {
 		size, _ := strconv.ParseInt(s.Value("bytes"), 10, 64) // only shown
 		b := core.BackupSummary{
-			Name: s.Value("backup"), Cluster: s.Value("cluster"), ClusterID: s.Value("cluster-id"), Time: at,
+			Name: s.Value("backup"), Cluster: s.Value("cluster"), ClusterID: s.Value("cluster-id"), Time: timeOf(&s),
 			Schedule: s.Value("schedule"), Services: s.Values("has"), Lacks: s.Values("lacks"), Bytes: size,
 		}
 		parts[b.Name].noteLostParts(&b, &s)
 		all = append(all, b)
 	}
-	slices.SortStableFunc(all, func(a, b core.BackupSummary) int {
-		return cmp.Or(b.Time.Compare(a.Time), strings.Compare(b.Name, a.Name))
-	})
-	// A new leader can have saved an index once more. The later one counts.
-	return slices.CompactFunc(all, func(a, b core.BackupSummary) bool { return a.Name == b.Name })
+	return all
 }
 
 // Snapshots returns the ids of the indexes and of the parts of backups.
@@ -182,8 +172,12 @@ func (c Catalog) Choose(want Choice) (core.BackupSummary, error) {
 			want.From).WithHint("examples: 20261228t030000z-k3f9, 2026-12-28T08:00:00Z")
 	}
 
-	candidates := slices.DeleteFunc(c.Backups(want.ClusterID), func(b core.BackupSummary) bool {
-		fits := want.From == "" || b.Name == want.From || isTime && !b.Time.Truncate(time.Second).After(until)
+	candidates := c.Backups(want.ClusterID)
+	if isTime {
+		candidates = upTo(candidates, until)
+	}
+	candidates = slices.DeleteFunc(candidates, func(b core.BackupSummary) bool {
+		fits := !IsName(want.From) || b.Name == want.From
 		return !fits || want.Service != "" && !slices.Contains(b.Services, want.Service)
 	})
 	parts := c.partsByBackup()
@@ -206,15 +200,24 @@ func (c Catalog) Choose(want Choice) (core.BackupSummary, error) {
 		WithHint("`instar backup list` lists the backups")
 }
 
-// isLackingIn reports whether a backup has other data of the service, but lacks the data that matters.
+// isLackingIn reports whether a backup has other data of the service, but lacks the data that matters. Without a
+// service, the state matters.
 func (want Choice) isLackingIn(b *core.BackupSummary, parts Catalog) bool {
+	if want.Service == "" {
+		return slices.Contains(b.Lacks, core.StateContent)
+	}
+	if slices.Contains(b.Lacks, allVolumesOf(want.Service)) {
+		return true
+	}
+
 	name := core.VolumeContent(core.VolumeID(want.Service, want.Volume))
 	if want.Volume != "" {
 		return slices.Contains(b.Lacks, name)
 	}
 
-	lacksSome := slices.ContainsFunc(b.Lacks, func(what string) bool { return strings.HasPrefix(what, name) })
-	return lacksSome && !parts.hasTag("service="+want.Service)
+	isOwn := func(what string) bool { return strings.HasPrefix(what, name) }
+	return slices.ContainsFunc(b.Damaged, isOwn) ||
+		slices.ContainsFunc(b.Lacks, isOwn) && !parts.hasTag("service="+want.Service)
 }
 
 // Read returns the index of a backup, as WithoutLostParts describes it.

@@ -96,9 +96,38 @@ func TestI15PartWithoutIndexStaysUntilItsDataIsSavedAgain(t *testing.T) {
 		{"cut data", "", "", "1data"},
 		{"data", "cut data", "", ""},
 	} {
-		got := catalogOf(c.first, c.second).Abandoned("c", strings.Fields(c.services))
+		got := catalogOf(c.first, c.second).Abandoned("c", strings.Fields(c.services), day(9))
 		if !slices.Equal(got, strings.Fields(c.want)) {
 			t.Errorf("%+v: %v", c, got)
+		}
+	}
+}
+
+func TestOrderDoesNotDependOnTheClock(t *testing.T) {
+	for _, c := range []struct {
+		days        []int // of the clock, in the order of the backups
+		until, want int   // until 0: the newest
+	}{
+		{[]int{1, 31, 3, 4}, 0, 4},
+		{[]int{31, 21, 3}, 0, 3},
+		{[]int{5, 6, -900}, 0, -900},
+		{[]int{1, 31, 3, 4}, 3, 3},
+		{[]int{1, 31, 3, 4}, 2, 1},
+		{[]int{1, 31, 3, 4}, 40, 4},
+		{[]int{5, 6, -900, 8}, 5, 5},
+	} {
+		var all Catalog
+		for _, number := range c.days {
+			b := core.Backup{BackupSummary: core.BackupSummary{Name: nameOf(number), ClusterID: "c", Time: day(number)}}
+			all = append(all, restic.Snapshot{Tags: append(IndexTags(&b), OrderTag(all.NextOrder("c", b.Time)))})
+		}
+
+		var want Choice
+		if c.until != 0 {
+			want.From = day(c.until).Format(time.RFC3339)
+		}
+		if got, err := all.Choose(want); err != nil || got.Name != nameOf(c.want) {
+			t.Errorf("%+v: %s, %v", c, got.Name, err)
 		}
 	}
 }

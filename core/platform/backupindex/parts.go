@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/restic"
@@ -84,35 +85,49 @@ func dataTag(part *restic.Snapshot) (tag, service string) {
 	return "", ""
 }
 
-func noteLack(b *core.BackupSummary, what string) {
-	if !slices.Contains(b.Lacks, what) {
-		b.Lacks = append(b.Lacks, what)
+// noteLoss adds something that a backup had to what it lacks.
+func noteLoss(b *core.BackupSummary, what string) {
+	for _, list := range []*[]string{&b.Lacks, &b.Damaged} {
+		if !slices.Contains(*list, what) {
+			*list = append(*list, what)
+		}
 	}
 }
 
+// allVolumesOf is what a backup lacks if the tags of its index do not name the volumes.
+func allVolumesOf(service string) string { return "volumes of " + service }
+
 // noteLostParts corrects the summary of an index. c has the parts of that backup.
 func (c Catalog) noteLostParts(b *core.BackupSummary, index *restic.Snapshot) {
-	contents := index.Values(partKey)
+	if isDamaged(*index) {
+		noteLoss(b, core.StateContent)
+	}
+
+	contents, undamaged := index.Values(partKey), c.undamaged()
 	for _, content := range contents {
-		if id, what, _ := strings.Cut(content, ":"); !c.hasID(id) {
-			noteLack(b, what)
+		if id, what, _ := strings.Cut(content, ":"); !undamaged.hasID(id) {
+			noteLoss(b, what)
 		}
 	}
 
-	hasData := map[string]bool{}
+	hasData, hasDamage := map[string]bool{}, map[string]bool{}
 	for _, part := range c {
 		_, service := dataTag(&part)
-		hasData[service] = true
+		hasData[service], hasDamage[service] = true, hasDamage[service] || isDamaged(part)
 	}
 	for _, service := range b.Services {
-		if !hasData[service] && len(contents) == 0 {
-			noteLack(b, "volumes of "+service)
+		if isLost := !hasData[service] || hasDamage[service]; isLost && len(contents) == 0 {
+			noteLoss(b, allVolumesOf(service))
 		}
+	}
+	if hasDamage[""] && len(contents) == 0 {
+		noteLoss(b, "an image or a configuration")
 	}
 	b.Services = slices.DeleteFunc(b.Services, func(service string) bool { return !hasData[service] })
 }
 
-// WithoutLostParts returns an index in which the parts that are not in the catalog have moved to Missing.
+// WithoutLostParts returns an index in which the parts that are not in the catalog have moved to Missing. Damaged
+// parts stay, because most of their files can be read.
 func (c Catalog) WithoutLostParts(saved core.Backup) core.Backup {
 	b := saved
 	b.Parts, b.Images, b.Services = nil, nil, nil
@@ -121,7 +136,7 @@ func (c Catalog) WithoutLostParts(saved core.Backup) core.Backup {
 		for _, what := range contents {
 			reason := fmt.Sprintf("its restic snapshot %.8s is deleted or unreadable", id)
 			b.Missing = append(b.Missing, core.BackupGap{What: what, Reason: reason})
-			noteLack(&b.BackupSummary, what)
+			noteLoss(&b.BackupSummary, what)
 		}
 	}
 
@@ -143,17 +158,27 @@ func (c Catalog) WithoutLostParts(saved core.Backup) core.Backup {
 			lose(image.Snapshot, core.ArtifactsContent)
 		}
 	}
+
+	listed := c.Backups(b.ClusterID)
+	if i := position(listed, b.Name); i >= 0 {
+		for _, what := range listed[i].Damaged {
+			noteLoss(&b.BackupSummary, what)
+		}
+	}
 	return b
 }
 
-// NewestWith returns the name of a cluster's newest backup that has a volume; empty: none. It needs ReadOlderIndexes.
+// NewestWith returns the name of a cluster's newest backup that has a volume; empty: none. It returns a damaged one
+// only if all are. It needs ReadOlderIndexes.
 func (c Catalog) NewestWith(clusterID, volumeID string) string {
-	for _, index := range slices.Backward(c) {
-		for _, content := range index.Values(partKey) {
-			id, what, _ := strings.Cut(content, ":")
-			isVolume := what == core.VolumeContent(volumeID) && index.Value("cluster-id") == clusterID
-			if isVolume && c.hasID(id) {
-				return index.Value("backup")
+	indexes := c.indexes(clusterID)
+	for _, usable := range []Catalog{c.undamaged(), c} {
+		for _, index := range indexes {
+			for _, content := range index.Values(partKey) {
+				id, what, _ := strings.Cut(content, ":")
+				if what == core.VolumeContent(volumeID) && usable.hasID(id) && usable.hasID(index.ID) {
+					return index.Value("backup")
+				}
 			}
 		}
 	}
@@ -162,8 +187,8 @@ func (c Catalog) NewestWith(clusterID, volumeID string) string {
 
 // Abandoned returns the ids of a cluster's parts that have no index, and are older than its newest backup. A part with
 // data of one of the services is only among them if a newer backup has that data (I15).
-func (c Catalog) Abandoned(clusterID string, services []string) (ids []string) {
-	backups, parts := c.Backups(clusterID), c.partsByBackup()
+func (c Catalog) Abandoned(clusterID string, services []string, now time.Time) (ids []string) {
+	backups, parts := c.Backups(clusterID), c.undamaged().partsByBackup()
 	for _, s := range c {
 		name := s.Value("backup")
 		isOwn := s.Value("cluster-id") == clusterID && IsName(name)
@@ -172,11 +197,15 @@ func (c Catalog) Abandoned(clusterID string, services []string) (ids []string) {
 		}
 
 		tag, service := dataTag(&s)
-		replaces := func(b core.BackupSummary) bool {
-			return b.Name > name && (!slices.Contains(services, service) || parts[b.Name].hasTag(tag))
-		}
-		if slices.ContainsFunc(backups, replaces) {
-			ids = append(ids, s.ID)
+		for _, b := range backups {
+			// A part has only the date in its name. Whatever precedes an earlier backup is not newer, despite its date.
+			if b.Name < name || core.IsFuture(b.Time, now) {
+				break
+			}
+			if !slices.Contains(services, service) || parts[b.Name].hasTag(tag) {
+				ids = append(ids, s.ID)
+				break
+			}
 		}
 	}
 	return ids

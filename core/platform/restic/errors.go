@@ -43,6 +43,9 @@ const (
 	noConfigEnd = "Is there a repository"
 )
 
+// hasErrors is how `restic check` says that it has found damage.
+const hasErrors = "repository contains errors"
+
 // finalRefusal matches a missing bucket and wrong credentials, after which restic 0.18 would retry for 15 minutes.
 var finalRefusal = regexp.MustCompile(
 	`^Stat\(<config/>\) returned error, retrying after \S+: (.*(?i:does not exist|denied|signature).*)`)
@@ -135,10 +138,6 @@ func (r *Repository) explain(command string, said *messages, exit error) error {
 	case strings.Contains(text, "already locked"):
 		return core.Errorf(core.CodeConflict, "%w: %s", errLocked, text).
 			WithHint("if that process has ended, its lock expires after 30 minutes")
-	case strings.Contains(text, "repository contains errors"):
-		return core.Errorf(core.CodeConflict, "restic %s: %s", command, text).
-			WithHint("move each damaged pack out of the repository, and run `instar backup create`, which saves its data " +
-				"again; if the check still fails, older backups need data that is gone")
 	}
 	return core.Errorf(core.CodeConflict, "restic %s: %s", command, text)
 }

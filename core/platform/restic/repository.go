@@ -40,12 +40,12 @@ func (r *Repository) AddKey(ctx context.Context, user, password string) (Access,
 	return added.Access, err
 }
 
-// forgetAtOnce limits the arguments of one call.
-const forgetAtOnce = 500
+// idsAtOnce limits the arguments of one call.
+const idsAtOnce = 500
 
 // Forget removes snapshots. Their data stays until Prune.
 func (r *Repository) Forget(ctx context.Context, ids []string) error {
-	for some := range slices.Chunk(ids, forgetAtOnce) {
+	for some := range slices.Chunk(ids, idsAtOnce) {
 		if err := r.runLocked(ctx, call{args: append([]string{"forget"}, some...)}, 0); err != nil {
 			return err
 		}
@@ -58,16 +58,32 @@ func (r *Repository) Prune(ctx context.Context) error {
 	return r.runLocked(ctx, call{args: []string{"prune"}, yields: true}, 0)
 }
 
-// Check verifies the structure of the repository, and reads a percentage of its data. Only reading finds a damaged
-// pack. It waits for the lock of another process until that is stale, and meanwhile calls onLocked, which may be nil.
-func (r *Repository) Check(ctx context.Context, percent int, onLocked func()) error {
-	args := []string{"check"}
-	if percent > 0 {
-		args = append(args, fmt.Sprintf("--read-data-subset=%d%%", percent))
-	}
+// Uncached returns the repository without its cache, which would hide damage in the store.
+func (r *Repository) Uncached() *Repository {
 	uncached := *r
-	uncached.CacheDir = "" // restic would make a new cache in it, which a kill leaves behind
-	return uncached.runLocked(ctx, call{args: args, yields: true, onLocked: onLocked}, staleAfter)
+	uncached.CacheDir = ""
+	return &uncached
+}
+
+// Share selects the packs that a check reads. The zero value selects none.
+type Share struct {
+	// Of divides the packs into at most 256 groups. Consecutive values of Number select each group in turn.
+	Number, Of int
+	Percent    int // at random, if Of is 0
+}
+
+// Check verifies the structure of the repository, and reads a share of its data. Only reading finds a damaged
+// pack. It waits for the lock of another process until that is stale, and meanwhile calls onLocked, which may be nil.
+func (r *Repository) Check(ctx context.Context, share Share, onLocked func()) (found Damage, err error) {
+	c := call{args: []string{"check"}, yields: true, onLocked: onLocked, onMessage: found.note}
+	if share.Of > 0 {
+		c.args = append(c.args, fmt.Sprintf("--read-data-subset=%d/%d", share.Number%share.Of+1, share.Of))
+	} else if share.Percent > 0 {
+		c.args = append(c.args, fmt.Sprintf("--read-data-subset=%d%%", share.Percent))
+	}
+
+	err = r.Uncached().runLocked(ctx, c, staleAfter) // restic would make a new cache, which a kill leaves behind
+	return found, err
 }
 
 func readJSON[T any](ctx context.Context, r *Repository, args ...string) (value T, err error) {

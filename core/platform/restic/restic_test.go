@@ -69,7 +69,8 @@ func TestRepository(t *testing.T) {
 	if err := r.Prune(ctx); !errors.Is(err, errLocked) {
 		t.Fatalf("with the lock of a running process: %v", err)
 	}
-	must(t, r.Check(ctx, 100, func() { _, _ = holder.Process.Kill(), holder.Wait() }))
+	_, err = r.Check(ctx, Share{Percent: 100}, func() { _, _ = holder.Process.Kill(), holder.Wait() })
+	must(t, err)
 }
 
 func TestWithoutRestic(t *testing.T) {

@@ -40,9 +40,7 @@ func (s *Snapshot) Value(key string) string { return strings.Join(s.Values(key),
 
 // SnapshotIDs returns the ids of all snapshots, also of those that cannot be read.
 func (r *Repository) SnapshotIDs(ctx context.Context) ([]string, error) {
-	out, err := r.read(ctx, "list", "snapshots")
-	isOther := func(line string) bool { return !idPattern.MatchString(line) }
-	return slices.DeleteFunc(strings.Split(string(out), "\n"), isOther), err
+	return r.listIDs(ctx, "snapshots")
 }
 
 var idPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)

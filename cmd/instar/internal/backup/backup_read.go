@@ -114,9 +114,24 @@ func (u commands) backupList(c *cli.Context, api *client.Client) error {
 			if len(b.Lacks) > 0 {
 				state = u.Style.Warn("lacks " + table.Clean(english.Some(b.Lacks, 3)))
 			}
+			if len(b.Damaged) > 0 {
+				state = u.Style.Bad("damaged: ") + state
+			}
+			if core.IsFuture(b.Time, time.Now()) {
+				state += u.Style.Warn("; dated in the future")
+			}
 			t.Row(b.Name, localTime(b.Time), b.Cluster, b.Schedule, table.Size(b.Bytes), state)
 		}
-		return t.Write(u.Out, u.Style)
+		if err := t.Write(u.Out, u.Style); err != nil {
+			return err
+		}
+
+		repository, err := api.BackupRepository(c.Context)
+		if check, fails := repository.Failing[core.BackupCheck]; fails {
+			u.Say("%s a check has failed at %s; until `instar backup check` passes, no backup is known to be whole\n",
+				u.Style.Warn("!"), localTime(check.Since))
+		}
+		return err
 	})
 }
 
@@ -141,6 +156,12 @@ func (u commands) backupShow(c *cli.Context, api *client.Client) error {
 func (u commands) printBackup(b *core.Backup) {
 	u.Say("backup %s of cluster %s   %s   %s, %d records\n", b.Name, b.Cluster, localTime(b.Time), table.Size(b.Bytes),
 		b.Records)
+	if core.IsFuture(b.Time, time.Now()) {
+		u.Say("%s it is dated in the future, so a clock is or was wrong\n", u.Style.Warn("!"))
+	}
+	if len(b.Damaged) > 0 {
+		u.Say("%s damaged: %s\n", u.Style.Bad("!"), table.Clean(english.And(b.Damaged)))
+	}
 	for _, gap := range b.Missing {
 		u.Say("%s lacks %s\n", u.Style.Bad("!"), table.Clean(gap.What+": "+gap.Reason))
 	}

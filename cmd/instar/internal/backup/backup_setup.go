@@ -14,6 +14,7 @@ import (
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/platform/restic"
@@ -46,6 +47,10 @@ func (u commands) backupSetupCommands() []*cli.Command {
 				&cli.StringFlag{Name: "zone", Value: "UTC", Usage: "the time `ZONE` of -at"},
 				&cli.IntFlag{Name: "keep-last", Usage: "keep the latest `N` backups"},
 				keep("daily", "days"), keep("weekly", "weeks"), keep("monthly", "months"), keep("yearly", "years"),
+				&cli.DurationFlag{
+					Name: "check-within", DefaultText: "30d",
+					Usage: "read a share of the repository after each backup, and all of it within this `TIME`; 0: no checks",
+				},
 				&cli.BoolFlag{Name: "drill", Usage: "run a drill after each backup"},
 				&cli.StringSliceFlag{Name: "drill-service", Usage: "as -drill, but only of this `SERVICE` (may be repeated)"},
 				&cli.BoolFlag{Name: "delete", Usage: "delete the schedule; its backups stay"},
@@ -185,6 +190,10 @@ func (u commands) backupSchedule(c *cli.Context, api *client.Client, name string
 		Last: c.Int("keep-last"), Daily: c.Int("keep-daily"), Weekly: c.Int("keep-weekly"),
 		Monthly: c.Int("keep-monthly"), Yearly: c.Int("keep-yearly"),
 	}}
+	if c.IsSet("check-within") {
+		within := core.Duration(c.Duration("check-within"))
+		s.CheckWithin = &within
+	}
 	if c.Bool("drill") || c.IsSet("drill-service") {
 		s.Drill = &core.BackupDrillRequest{Services: ui.ListFlag(c, "drill-service")}
 	}
@@ -231,6 +240,13 @@ func scheduleText(s *core.BackupSchedule) string {
 	}
 
 	text := fmt.Sprintf("schedule %s runs at %q %s, and keeps %s", s.Name, s.At, s.Zone, english.And(kept))
+	switch {
+	case s.CheckWithin == nil:
+	case *s.CheckWithin == 0:
+		text += "; it checks no data"
+	default:
+		text += "; it checks all data within " + table.Span(s.CheckWithin.Std())
+	}
 	if s.Drill != nil {
 		text += "; a drill of " + cmp.Or(english.And(s.Drill.Services), "all services") + " follows"
 	}

@@ -68,6 +68,7 @@ func (r *DataReport) Plan(service string, from core.DataPlace) {
 	r.Note("%s gets the data of %s", volumesText(service, &from), Moment(from.Taken))
 	data, _ := r.Read(service)
 	r.planned = data.Places
+	r.warnOfFuture(&from)
 	for _, p := range newerPlaces(data, &from) {
 		switch {
 		case p.Kind == core.DataCopy && from.Kind == core.DataCopy && p.Node == from.Node:
@@ -95,6 +96,9 @@ func (r *DataReport) Result(service string, from core.DataPlace) {
 		return p.Kind == core.DataVolume || p.Kind == core.DataCopy
 	})
 	for _, p := range newer {
+		if p.Kind == core.DataBackup && r.hasFailedCheck() { // its command may choose an earlier backup
+			p.Trouble = "a check has failed: `instar backup list` shows which backups are damaged"
+		}
 		r.Warn("%s %s", newerText(&p), p.Offer())
 	}
 	if !slices.ContainsFunc(newer, r.isJustSetAside) { // the volume was missing or empty, and its copies may not be
@@ -111,6 +115,7 @@ func (r *DataReport) Result(service string, from core.DataPlace) {
 	}
 
 	switch {
+	case r.warnOfFuture(&from):
 	case data.Restored && from.Kind != core.DataBackup:
 		r.Warn("`instar backup list` may show newer backups")
 	case data.Restored: // it does not know all backups
@@ -127,6 +132,21 @@ func (r *DataReport) Result(service string, from core.DataPlace) {
 		data.Tasks = slices.DeleteFunc(data.Tasks, func(t core.DataTask) bool { return t.Service == service })
 	}
 	r.Tasks(data, from.Taken)
+}
+
+// warnOfFuture reports whether the date of a place is useless for a comparison, and says so.
+func (r *DataReport) warnOfFuture(p *core.DataPlace) bool {
+	isFuture := core.IsFuture(p.Taken, time.Now())
+	if isFuture {
+		r.Warn("a clock is or was wrong, so backups and snapshots with an earlier date may have newer data")
+	}
+	return isFuture
+}
+
+func (r *DataReport) hasFailedCheck() bool {
+	repository, _ := r.api.BackupRepository(r.c.Context) // it only improves a hint
+	_, fails := repository.Failing[core.BackupCheck]
+	return fails
 }
 
 func (r *DataReport) isJustSetAside(p core.DataPlace) bool {

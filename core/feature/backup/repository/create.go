@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/feature/backup/snapshot"
@@ -22,7 +23,12 @@ import (
 
 // create makes a backup. It returns both the backup and an error if that is saved, but lacks something.
 func (r *runner) create(ctx context.Context, job *core.BackupJob) (*core.Backup, error) {
-	packs := r.forgetLostPacks(ctx, job)
+	earlier, err := r.readPredecessors(ctx, job)
+	if err != nil {
+		return nil, err
+	}
+	packs := r.repairStore(ctx, job, earlier.damage.Packs)
+
 	if err := r.planTransfers(ctx, job); err != nil {
 		return nil, err
 	}
@@ -46,9 +52,12 @@ func (r *runner) create(ctx context.Context, job *core.BackupJob) (*core.Backup,
 	if packs.gap != "" {
 		lack(backup, "packs", packs.gap)
 	}
-	index, err := r.saveIndex(ctx, repository, &secret, backup)
+	index, err := r.saveIndex(ctx, repository, &secret, backup, earlier.order)
 	if err != nil {
 		return nil, err
+	}
+	if packs.hasLoss || !earlier.damage.IsEmpty() {
+		r.reviewDamage(ctx, job)
 	}
 
 	job.Result = fmt.Sprintf("backup %s is saved: %.1f MiB, of which %.1f MiB are new", job.Name,
@@ -149,7 +158,7 @@ func lack(b *core.Backup, what, why string) {
 
 // saveIndex completes an index, and saves it with the state.
 func (r *runner) saveIndex(
-	ctx context.Context, repository *restic.Repository, secret *backupindex.Secret, b *core.Backup,
+	ctx context.Context, repository *restic.Repository, secret *backupindex.Secret, b *core.Backup, order time.Time,
 ) (saved restic.Summary, err error) {
 	dir := filepath.Join(r.Maker.TempDir, "index")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -168,7 +177,7 @@ func (r *runner) saveIndex(
 	}
 	saved, err = repository.Backup(ctx, restic.Source{
 		Dir: dir, Paths: []string{backupindex.IndexFile, backupindex.StateFile, backupindex.KeyFile},
-		Host: b.Cluster, Tags: backupindex.IndexTags(b),
+		Host: b.Cluster, Tags: append(backupindex.IndexTags(b), backupindex.OrderTag(order)),
 	})
 	if err == nil {
 		r.recent.Store(&recentIndex{address: repository.Address, backup: *b})

@@ -62,8 +62,9 @@ func checkBegin(r state.Reader, job *core.BackupJob) error {
 			WithHint("use restic on a machine that may delete; docs/data/backups.md has the commands")
 	}
 	for _, other := range runningJobs(r) {
-		if job.Action == core.BackupDrill && other.Schedule != job.Schedule {
-			continue // it may be about other services
+		isTest := job.Action == core.BackupDrill || job.Action == core.BackupCheck
+		if isTest && other.Schedule != job.Schedule {
+			continue // it may be about other data
 		}
 		if other.Action == job.Action && other.Service == job.Service && job.Action != core.BackupPrune {
 			return errRunning(&other)
@@ -133,7 +134,13 @@ func (s *Service) end(tx *state.Tx, job core.BackupJob) {
 		state.BackupTransfers.Delete(tx, t.ID())
 	}
 	ended := slices.DeleteFunc(allJobs(tx), func(j core.BackupJob) bool { return j.IsRunning() })
-	slices.SortStableFunc(ended, func(a, b core.BackupJob) int { return a.Ended.Compare(b.Ended) })
+	endOf := func(j core.BackupJob) time.Time {
+		if core.IsFuture(j.Ended, job.Ended) {
+			return time.Time{} // or else it would displace all later jobs
+		}
+		return j.Ended
+	}
+	slices.SortStableFunc(ended, func(a, b core.BackupJob) int { return endOf(a).Compare(endOf(b)) })
 	for _, old := range ended[:max(0, len(ended)-keptJobs)] {
 		state.BackupJobs.Delete(tx, old.Name)
 	}

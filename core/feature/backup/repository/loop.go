@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -34,7 +35,8 @@ func (s *Service) Loop() loop.Loop {
 // runner runs the jobs during one term.
 type runner struct {
 	*Service
-	term *loop.Term
+	term     *loop.Term
+	previous atomic.Pointer[predecessors] // of the last backup in this term
 }
 
 // Round stops the jobs that must not run, and starts those that can.
@@ -111,7 +113,7 @@ func (r *runner) run(ctx context.Context, name string) {
 	}
 }
 
-// finish ends a job that was not cancelled. After a scheduled backup, it begins a prune and a drill.
+// finish ends a job that was not cancelled. After a scheduled backup, it begins a check, a prune and a drill.
 func (r *runner) finish(tx *state.Tx, job *core.BackupJob, saved *core.Backup) error {
 	if current, _ := state.BackupJobs.Get(tx, job.Name); !current.IsRunning() {
 		return nil
@@ -133,6 +135,16 @@ func (r *runner) finish(tx *state.Tx, job *core.BackupJob, saved *core.Backup) e
 		})
 	}
 
+	if job.Action == core.BackupCheck {
+		return change(tx, func(stored *core.BackupRepository) error {
+			r.noteCheck(stored, job)
+			return nil
+		})
+	}
+
+	if saved != nil { // before the prune, which deletes less after a failed check
+		r.beginScheduledCheck(tx, verb.By(loop.Principal, ""), job.Schedule)
+	}
 	if prune := r.newJob(verb.By(loop.Principal, ""), core.BackupPrune); job.Schedule != "" && mayBegin(tx, &prune) {
 		state.BackupJobs.Put(tx, prune.Name, prune) // also after a failure, because the store may be full
 	}
@@ -140,8 +152,7 @@ func (r *runner) finish(tx *state.Tx, job *core.BackupJob, saved *core.Backup) e
 		r.beginScheduledDrill(tx, verb.By(loop.Principal, ""), job.Schedule)
 	}
 
-	isSample := job.Action == core.BackupCheck && job.Percent < 100 && job.Failure == "" // it may have missed the damage
-	if job.Action == core.BackupRestore || isSample {
+	if job.Action == core.BackupRestore {
 		return nil
 	}
 	return change(tx, func(stored *core.BackupRepository) error {

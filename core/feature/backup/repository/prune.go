@@ -60,13 +60,12 @@ func (s *Service) checkRemovable(catalog backupindex.Catalog, name string) error
 	}
 
 	view := s.State.View()
+	stored, _ := state.BackupRepository(view)
+	stored.Drills = map[string]core.LastDrill{} // without those of deleted services
 	for service := range state.Services.All(view) {
-		if last, _ := state.LastDrill(view, service); last.Fallback() == name {
-			return core.Errorf(core.CodeConflict, "%s is the last backup with a good drill of %s", name, service).
-				WithHint("it can go when a newer one passes: `instar backup create`, then `instar backup drill %s`", service)
-		}
+		stored.Drills[service], _ = state.LastDrill(view, service)
 	}
-	return nil
+	return retention.CheckRemoval(&stored, catalog.Backups(s.Node.ClusterID()), name)
 }
 
 // prune deletes the backup that a job names, or else the expired ones and what interrupted jobs have left. The indexes
@@ -87,12 +86,13 @@ func (r *runner) prune(ctx context.Context, job *core.BackupJob) error {
 	}
 
 	indexes, parts := catalog.Snapshots(names...)
+	parts = append(parts, catalog.ReplacedReports()...)
 	if job.Backup == "" {
 		var services []string
 		for _, vol := range dataVolumes(r.State.View()) {
 			services = append(services, vol.Service)
 		}
-		parts = append(parts, catalog.Abandoned(r.Node.ClusterID(), services)...)
+		parts = append(parts, catalog.Abandoned(r.Node.ClusterID(), services, r.now())...)
 	}
 	if stored, _ := state.BackupRepository(r.State.View()); len(names)+len(parts)+len(stored.Failing) == 0 {
 		job.Result = "no backup has expired" + spared
@@ -108,8 +108,16 @@ func (r *runner) prune(ctx context.Context, job *core.BackupJob) error {
 	if err := r.forgetGoodDrills(ctx, names); err != nil {
 		return err
 	}
+	isDeleted := func(b core.BackupSummary) bool { return slices.Contains(names, b.Name) }
+	if err := r.noteMisdated(ctx, slices.DeleteFunc(catalog.Backups(r.Node.ClusterID()), isDeleted)); err != nil {
+		return err
+	}
 
 	job.Result = "deleted " + english.Count(len(names), "backup") + spared
+	if catalog.HasDamageBeside(slices.Concat(indexes, parts)) { // restic would refuse
+		job.Result += "; no space is freed while damaged backups are left"
+		return nil
+	}
 	return repository.Prune(ctx)
 }
 
@@ -117,9 +125,7 @@ func (r *runner) prune(ctx context.Context, job *core.BackupJob) error {
 func (r *runner) chooseDeletions(
 	ctx context.Context, repository *restic.Repository, job *core.BackupJob,
 ) ([]string, backupindex.Catalog, error) {
-	uncached := *repository
-	uncached.CacheDir = "" // the cache would hide that a backup which stays is damaged in the store
-	catalog, err := backupindex.List(ctx, &uncached)
+	catalog, err := backupindex.List(ctx, repository.Uncached())
 	if err != nil {
 		return nil, nil, err
 	}

@@ -24,6 +24,14 @@ func (s *Service) Schedule(ctx context.Context, meta core.Meta, want core.Backup
 	if k := want.Keep; min(k.Last, k.Daily, k.Weekly, k.Monthly, k.Yearly) < 0 {
 		return core.Receipt{}, core.Errorf(core.CodeInvalid, "the number of backups to keep must not be negative")
 	}
+	if want.CheckWithin != nil {
+		if *want.CheckWithin < 0 {
+			return core.Receipt{}, core.Errorf(core.CodeInvalid, "the time for checks must not be negative")
+		}
+		if err := state.CheckLevel(s.State.View(), "a time for the checks of a schedule", core.LevelVerified); err != nil {
+			return core.Receipt{}, err
+		}
+	}
 	if want.Drill != nil {
 		if want.Drill.From != "" {
 			return core.Receipt{}, core.Errorf(core.CodeInvalid, "the drill of a schedule takes the newest backup")
@@ -42,13 +50,14 @@ func (s *Service) Schedule(ctx context.Context, meta core.Meta, want core.Backup
 		if want.Drill != nil {
 			want.Drilled = want.Since
 		}
-		for _, old := range r.Schedules {
-			if old.Name == want.Name && old.At == want.At && old.Zone == want.Zone {
-				want.Since, want.Began = old.Since, old.Began
-			}
-			if old.Name == want.Name && old.Drill != nil {
-				want.Drilled = old.Drilled
-			}
+
+		old, _ := findSchedule(r, want.Name)
+		want.Checks = old.Checks
+		if old.At == want.At && old.Zone == want.Zone {
+			want.Since, want.Began = old.Since, old.Began
+		}
+		if old.Drill != nil {
+			want.Drilled = old.Drilled
 		}
 		putSchedule(r, want)
 		return nil
@@ -66,6 +75,15 @@ func (s *Service) Unschedule(ctx context.Context, meta core.Meta, name string) (
 		r.Schedules = others
 		return nil
 	})
+}
+
+func findSchedule(r *core.BackupRepository, name string) (core.BackupSchedule, bool) {
+	for _, s := range r.Schedules {
+		if s.Name == name {
+			return s, true
+		}
+	}
+	return core.BackupSchedule{}, false
 }
 
 func without(all []core.BackupSchedule, name string) []core.BackupSchedule {
@@ -99,11 +117,23 @@ func (s *Service) beginDue(ctx context.Context) (next time.Time, err error) {
 		first := slices.MinFunc(stored.Schedules, func(a, b core.BackupSchedule) int {
 			return retention.Next(&a).Compare(retention.Next(&b))
 		})
-		wasClockWrong := first.Began.After(job.Created.Add(time.Hour))
-		if due := retention.Next(&first); due.IsZero() || due.After(job.Created) && !wasClockWrong {
+
+		// A schedule must not wait for a date that a wrong clock has given it.
+		isAhead := func(at time.Time) bool { return at.After(job.Created.Add(time.Hour)) }
+		misdated := slices.IndexFunc(stored.Schedules, func(s core.BackupSchedule) bool {
+			return isAhead(s.Began) || isAhead(s.Since)
+		})
+		if misdated >= 0 {
+			first = stored.Schedules[misdated]
+			first.Since = job.Created
+			if isAhead(first.Drilled) {
+				first.Drilled = job.Created
+			}
+		} else if due := retention.Next(&first); due.IsZero() || due.After(job.Created) {
 			next = due
 			return nil
 		}
+
 		job.Schedule, first.Began = first.Name, job.Created
 		putSchedule(&stored, first)
 		state.BackupRepositories.Put(tx, core.BackupRepositoryObject, stored)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
@@ -13,6 +14,9 @@ import (
 func Ago(t time.Time) string {
 	if t.IsZero() {
 		return ""
+	}
+	if core.IsFuture(t, time.Now()) {
+		return Span(time.Until(t)) + " in the future"
 	}
 	return Span(time.Since(t)) + " ago"
 }

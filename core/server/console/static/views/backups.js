@@ -113,7 +113,7 @@ export function backupTable({ items, error }, action) {
     none: items ? 'No backups yet.' : 'Reading the repository…',
     columns: [
       ['Backup', (row) => h('b', row.name)],
-      ['State', (row) => (row.lacks ? badge('incomplete', 'warn') : badge('complete', 'good'))],
+      ['State', (row) => (row.lacks ? badge(row.damaged ? 'damaged' : 'incomplete', 'warn') : badge('complete', 'good'))],
       ['Taken', (row) => dateTime(row.time)],
       ['Cluster', (row) => row.cluster],
       ['Data of', content, 'wide'],
