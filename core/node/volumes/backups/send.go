@@ -45,7 +45,7 @@ func (w *Worker) send(ctx context.Context, r *restic.Repository, t *core.BackupT
 		}
 	}
 	defer w.reportProgress(ctx, t, func() (int64, int64) { return done.Load(), total.Load() })()
-	saved, err := r.Backup(ctx, source)
+	saved, err := save(ctx, r, &source, part)
 	if err != nil {
 		return err
 	}
@@ -53,6 +53,21 @@ func (w *Worker) send(ctx context.Context, r *restic.Repository, t *core.BackupT
 	part.Snapshot, part.Files, part.Bytes, part.Added = saved.ID, saved.Files, saved.Bytes, saved.Added
 	part.Warnings = w.findWarnings(ctx, r, &source, part)
 	return nil
+}
+
+// save runs restic. The volume snapshot of a managed part holds room until its backup ends, so that ends before the
+// disk is full (I17).
+func save(ctx context.Context, r *restic.Repository, source *restic.Source, part *core.BackupPart,
+) (saved restic.Summary, err error) {
+	if !part.IsManaged() {
+		return r.Backup(ctx, *source)
+	}
+
+	err = volumedir.WhileRoomLasts(ctx, source.Dir, func(ctx context.Context) (err error) {
+		saved, err = r.Backup(ctx, *source)
+		return err
+	})
+	return saved, err
 }
 
 // writeConfig writes the configuration that the node runs with. The files in /etc may be half edited.

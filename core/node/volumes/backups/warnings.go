@@ -7,11 +7,11 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"unicode/utf8"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/restic"
+	"github.com/instarhq/instar/core/platform/volumedir"
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
@@ -31,29 +31,35 @@ func (w *Worker) findWarnings(
 			program.Version, part.Bytes>>20, w.Node, sparseRemedy))
 	}
 
-	if !program.ChangesLinks() {
-		return warnings
+	long, links := findOddPaths(ctx, source)
+	if len(long) > 0 {
+		warnings = append(warnings, fmt.Sprintf("restic cannot restore a path of more than %d bytes, so a restore fails: "+
+			"shorten %s, and create another backup", restic.MaxRestoredPath, english.Some(long, 3)))
 	}
-	if links := findBinaryLinks(ctx, source); len(links) > 0 {
+	if len(links) > 0 && program.ChangesLinks() {
 		warnings = append(warnings, fmt.Sprintf("restic %s changes the targets of links that are not UTF-8: %s; "+
 			"install 0.16 or newer on node %s", program.Version, english.Some(links, 3), w.Node))
 	}
 	return warnings
 }
 
-// findBinaryLinks returns the quoted paths of the symbolic links whose targets are not UTF-8. It ignores errors: restic
-// has just read all files, so they are about files that were deleted since.
-func findBinaryLinks(ctx context.Context, source *restic.Source) (links []string) {
-	visit := func(path string, entry fs.DirEntry, _ error) error {
-		if entry != nil && entry.Type() == fs.ModeSymlink {
-			if target, _ := os.Readlink(path); !utf8.ValidString(target) {
-				links = append(links, strconv.Quote(strings.TrimPrefix(path, source.Dir+"/")))
+// findOddPaths returns the quoted paths that are too long for a restore, and those of the symbolic links whose targets
+// are not UTF-8. It ignores errors: restic has just read all files, so they are about files that were deleted since.
+func findOddPaths(ctx context.Context, source *restic.Source) (long, links []string) {
+	const shown = 40 // bytes at each end of a long path
+	for _, top := range source.Paths {
+		_ = volumedir.Walk(filepath.Join(source.Dir, top), func(f volumedir.Found) error {
+			name := filepath.Join(top, f.Name)
+			if len(name) > restic.MaxRestoredPath {
+				long = append(long, strconv.Quote(name[:shown]+"…"+name[len(name)-shown:]))
 			}
-		}
-		return ctx.Err()
+			if f.Info.Mode().Type() == fs.ModeSymlink {
+				if target, _ := os.Readlink(f.Path); !utf8.ValidString(target) {
+					links = append(links, strconv.Quote(name))
+				}
+			}
+			return ctx.Err()
+		})
 	}
-	for _, path := range source.Paths {
-		_ = filepath.WalkDir(filepath.Join(source.Dir, path), visit)
-	}
-	return links
+	return long, links
 }
