@@ -335,8 +335,11 @@ func (n *Node) findMoveStep(view *state.View, dir volumedir.Dir, service string)
 	if m.Failover != nil {
 		replica, hasCopy = state.VolumeReplicas.Get(view, core.VolumeReplicaID(m.Service, n.Name))
 	}
-	if hasCopy {
-		return n.replicaStep(&replica, &m)
+	switch {
+	case !hasCopy || dir.HasIncoming(&m):
+		return n.moveStep(dir, &m)
+	case m.State == core.VolumeWaiting:
+		return unlessSourceIsFull(n.replicaStep(&replica, &m), n.moveStep(dir, &m))
 	}
-	return n.moveStep(dir, &m)
+	return n.replicaStep(&replica, &m)
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -81,10 +82,24 @@ func Delete(ctx context.Context, path string) error {
 	return run(ctx, nil, nil, "subvolume", "delete", path)
 }
 
-// Reclaim begins to free the space of deleted subvolumes, and counts what is freed so far. By itself, btrfs does that
-// only every 30 seconds.
+// reclaimLimit is how long Reclaim waits. btrfs goes on afterwards.
+const reclaimLimit = 5 * time.Second
+
+// Reclaim frees the space of deleted subvolumes. By itself, btrfs begins that only every 30 seconds.
 func Reclaim(ctx context.Context, dir string) error {
-	return run(ctx, nil, nil, "filesystem", "sync", dir)
+	var deleted bytes.Buffer
+	if err := run(ctx, nil, &deleted, "subvolume", "list", "-d", dir); err != nil || deleted.Len() == 0 {
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, reclaimLimit)
+	defer cancel()
+	for _, what := range []string{"filesystem", "subvolume", "filesystem"} { // begin, wait, and commit
+		if err := run(ctx, nil, nil, what, "sync", dir); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Send writes a read-only snapshot as a stream. With a parent, which the receiver must have, it writes only the

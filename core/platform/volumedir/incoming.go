@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/instarhq/instar/core"
@@ -20,6 +21,13 @@ type Incoming struct{ Service, Volume, Move string }
 // Incoming returns the path of such a directory.
 func (d Dir) Incoming(in Incoming) string {
 	return filepath.Join(string(d), in.Service, in.Volume, incomingPrefix+in.Move)
+}
+
+// HasIncoming reports whether a move has begun to fill directories of its own.
+func (d Dir) HasIncoming(m *core.VolumeMove) bool {
+	return slices.ContainsFunc(m.Volumes, func(v core.VolumeName) bool {
+		return isPresent(d.Incoming(Incoming{v.Service, v.Name, m.Name}))
+	})
 }
 
 // AllIncoming returns the directories of moves that exist.

@@ -73,6 +73,12 @@ func (s Slots) Path(slot string) string { return filepath.Join(string(s), slot) 
 // Has reports whether a slot exists.
 func (s Slots) Has(slot string) bool { return slot != "" && isPresent(s.Path(slot)) }
 
+// List returns the slots that can be seen.
+func (s Slots) List() []string {
+	slots, _ := fs.Glob(os.DirFS(string(s)), "*") // the pattern is valid
+	return slots
+}
+
 // KeepOnly creates the directory if it is missing, and deletes all other slots.
 func (s Slots) KeepOnly(ctx context.Context, slots ...string) error {
 	err := makeDirectory(string(s), 0o700)

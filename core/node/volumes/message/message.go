@@ -15,8 +15,8 @@ import (
 	"time"
 )
 
-// Ask sends a request, and returns the answer. An answer with the field "refusal" is an error. After an error, the
-// connection is closed.
+// Ask sends a request, and returns the answer. An answer with the field "refusal" comes with an error. After an
+// error, the connection is closed.
 func Ask[Answer, Request any](ctx context.Context, conn net.Conn, node string, asked Request) (got Answer, err error) {
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })()
 	defer func() {
@@ -34,11 +34,11 @@ func Ask[Answer, Request any](ctx context.Context, conn net.Conn, node string, a
 		return got, err
 	}
 
+	err = json.Unmarshal(data, &got)
 	var head struct{ Refusal string }
 	if json.Unmarshal(data, &head) == nil && head.Refusal != "" {
 		return got, errors.New(head.Refusal)
 	}
-	err = json.Unmarshal(data, &got)
 	return got, err
 }
 

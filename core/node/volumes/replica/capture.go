@@ -48,16 +48,17 @@ func (j *captureJob) run(ctx context.Context, asked *request) (err error) {
 		if err != nil {
 			return fmt.Errorf("volume %s: %w", v.ID(), err)
 		}
+		if isMovingTo(j.cfg.State.View(), j.replica) {
+			if err := volumedir.CheckNoMounts(dir); err != nil {
+				return err
+			}
+		}
+
 		slots := j.cfg.Dir.MirrorSlots(v, j.replica.Node)
 		j.volumes = append(j.volumes, capturedVolume{dir, slots})
 		areSubvolumes = areSubvolumes && btrfs.IsSubvolume(path) && btrfs.IsUsable(filepath.Dir(path))
 	}
-	if areSubvolumes {
-		err = j.takeSnapshots(ctx, asked.Parent)
-	} else {
-		err = j.refreshMirrors(ctx)
-	}
-	if err != nil {
+	if err := j.capture(ctx, areSubvolumes, asked.Parent); err != nil {
 		return err
 	}
 
@@ -65,6 +66,37 @@ func (j *captureJob) run(ctx context.Context, asked *request) (err error) {
 		return errRestoring
 	}
 	return j.identify()
+}
+
+// capture takes snapshots if their streams would have everything, and otherwise refreshes mirrors.
+func (j *captureJob) capture(ctx context.Context, areSubvolumes bool, parent string) error {
+	if !areSubvolumes || slices.ContainsFunc(j.volumes, j.needsMirror) {
+		return j.refreshMirrors(ctx)
+	}
+
+	// Programs run, so the answer may be another one after the snapshots.
+	if err := j.takeSnapshots(ctx, parent); err != nil || !slices.ContainsFunc(j.volumes, j.needsMirror) {
+		return err
+	}
+	j.result = capture{round: j.result.round}
+	return j.refreshMirrors(ctx)
+}
+
+// needsMirror reports whether a volume has what `btrfs send` drops: subvolumes, mounts, or the flag of `chattr +C`.
+func (j *captureJob) needsMirror(v capturedVolume) bool {
+	if !volumedir.IsOneSubvolume(v.dir) {
+		return true
+	}
+
+	searched, isSnapshot := v.dir, v.slots.Has(j.result.round)
+	if isSnapshot {
+		searched = v.slots.Path(j.result.round)
+	}
+	isFound, next, err := btrfs.FindNoCOW(searched, j.source.searched[v.dir])
+	if isSnapshot { // the tree of a subvolume in use lacks the latest changes
+		j.source.searched[v.dir] = next
+	}
+	return isFound || err != nil
 }
 
 // identify notes which directories were captured. It comes last, so that it sees one that was replaced meanwhile.
@@ -125,6 +157,11 @@ func (j *captureJob) takeSnapshots(ctx context.Context, parent string) error {
 			size, err = volumedir.Size(v.dir)
 		}
 		if err != nil {
+			return err
+		}
+
+		// A snapshot holds the blocks that programs free.
+		if err := v.slots.CheckRoom(0); err != nil {
 			return err
 		}
 		j.result.bytes = append(j.result.bytes, size)

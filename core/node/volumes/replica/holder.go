@@ -176,7 +176,7 @@ func (h *holder) runRound(ctx context.Context, isWanted func() bool) error {
 		return errors.New("the copy gets no data at this moment")
 	}
 
-	held, err := h.pull(ctx, &before)
+	held, err := h.pullByAnyMethod(ctx, &before)
 	if err != nil && ctx.Err() == nil {
 		err = errors.Join(err, h.addNewVolumes(before))
 	}
@@ -289,7 +289,7 @@ func (h *holder) keepReporting(ctx context.Context) {
 	for retry.Pause(ctx, judgeEvery) == nil {
 		now := h.describe()
 		meta.Reason = now.Trouble
-		diskFails := now.State != core.ReplicaCurrent && h.doesDiskFail()
+		diskFails := h.lacksRoom() || now.State != core.ReplicaCurrent && h.doesDiskFail()
 		_, err := h.cfg.State.Update(ctx, meta, func(tx *state.Tx) error {
 			stored, _ := state.VolumeReplicas.Get(tx, h.replica.ID())
 			if h.isFor(&stored) && isAtSource(tx, &stored) {

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"slices"
 	"time"
@@ -49,6 +50,7 @@ type request struct {
 
 type answer struct {
 	Refusal string                 `json:"refusal,omitempty"`
+	IsFull  bool                   `json:"full,omitempty"` // the reason of the refusal; since level 12
 	View    core.VolumeReplicaView `json:"view,omitzero"`
 	Method  string                 `json:"method,omitempty"`
 	After   time.Duration          `json:"after,omitempty"` // from the request to the instant of the data, at least
@@ -68,6 +70,9 @@ func (n *Node) open(ctx context.Context, node string, asked *request) (conn net.
 	}
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
 	got, err = message.Ask[answer](ctx, conn, node, asked)
+	if err != nil && got.IsFull {
+		err = fmt.Errorf("%w; %w", err, ErrSourceFull)
+	}
 	return conn, got, err
 }
 

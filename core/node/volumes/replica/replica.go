@@ -96,6 +96,10 @@ func (n *Node) Run(ctx context.Context, view func() *state.View) error {
 	defer watch.Stop()
 	defer n.stopHolders(func(*holder) bool { return true })
 
+	var room sync.WaitGroup
+	defer room.Wait()
+	room.Go(func() { n.keepRoom(ctx, view) })
+
 	for next := sweepSoon; ; {
 		n.syncHolders(ctx, view(), view)
 		if err := errors.Join(n.setTransfersAside(ctx, view()), n.sweep(ctx, view)); err != nil {

@@ -32,6 +32,18 @@ func spareSlot(whole string) string {
 // and after as many further failures for rsync.
 const maxFailures = 3
 
+// pullByAnyMethod repeats pull at once while btrfs refuses its stream, as it does with very long paths. A move would
+// fail before later rounds come to rsync.
+func (h *holder) pullByAnyMethod(ctx context.Context, before *volumedir.Held) (volumedir.Held, error) {
+	for {
+		failures := h.failures
+		held, err := h.pull(ctx, before)
+		if err == nil || h.failures <= failures {
+			return held, err
+		}
+	}
+}
+
 // pull runs one round, and returns the new whole copy. It never writes to the slot of the old one.
 func (h *holder) pull(ctx context.Context, before *volumedir.Held) (volumedir.Held, error) {
 	if err := h.protect(ctx, before, nil); err != nil { // the source may never answer
@@ -157,8 +169,10 @@ func (h *holder) pullVolume(ctx context.Context, asked *request, whole string, n
 		if err != nil {
 			return err
 		}
-		err = transfer.LimitSilence(ctx, conn, func(ctx context.Context, conn net.Conn) error {
-			return h.receive(ctx, conn, slots)
+		err = volumedir.WhileRoomLasts(ctx, string(slots), func(ctx context.Context) error {
+			return transfer.LimitSilence(ctx, conn, func(ctx context.Context, conn net.Conn) error {
+				return h.receive(ctx, conn, slots)
+			})
 		})
 		return errors.Join(err, slots.Sync())
 	}
@@ -187,7 +201,7 @@ func (h *holder) receive(ctx context.Context, conn net.Conn, slots volumedir.Slo
 	switch {
 	case s.broken() != nil:
 		return fmt.Errorf("the stream from node %s has broken: %w", h.replica.Source, s.broken())
-	case err != nil:
+	case err != nil && ctx.Err() == nil:
 		h.failures++
 	}
 	return err

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -36,9 +37,10 @@ var roundName = regexp.MustCompile(`^[A-Z2-7]{26,64}$`)
 
 // source captures the volumes of one service for its holders.
 type source struct {
-	capturing sync.Mutex // guards the following two fields
+	capturing sync.Mutex // guards the following three fields
 	notBefore time.Time  // of the next freeze
 	mirrors   map[volumedir.Slots]*volumedir.Mirror
+	searched  map[string]uint64 // by the directory of a volume: the generation for btrfs.FindNoCOW
 
 	captures map[string]capture // the last one of each holder; guarded by Node.mu
 }
@@ -88,7 +90,9 @@ func (n *Node) sourceOf(service string) *source {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.sources[service] == nil {
-		n.sources[service] = &source{mirrors: map[volumedir.Slots]*volumedir.Mirror{}, captures: map[string]capture{}}
+		n.sources[service] = &source{
+			mirrors: map[volumedir.Slots]*volumedir.Mirror{}, searched: map[string]uint64{}, captures: map[string]capture{},
+		}
 	}
 	return n.sources[service]
 }
@@ -118,7 +122,8 @@ func (n *Node) Serve(ctx context.Context, conn net.Conn, peer string) error {
 	replica, _ := state.VolumeReplicas.Get(n.cfg.State.View(), core.VolumeReplicaID(asked.Service, peer))
 	c, err := n.findCapture(ctx, &replica, &asked)
 	if err != nil {
-		return message.Write(conn, answer{Refusal: fmt.Sprintf("%.1000s", err)}) // the holder reports it
+		isFull := errors.Is(err, volumedir.ErrNoRoom) || errors.Is(err, syscall.ENOSPC)
+		return message.Write(conn, answer{Refusal: fmt.Sprintf("%.1000s", err), IsFull: isFull}) // the holder reports it
 	}
 	err = message.Write(conn, answer{
 		Method: c.method, After: c.taken.Sub(began), Bytes: c.bytes, Identities: c.identities,

@@ -47,6 +47,15 @@ func (h *holder) verify(ctx context.Context, r reading, attempts int) (result co
 	h.verifying.Lock()
 	defer h.verifying.Unlock()
 
+	// A comparison keeps the slots that it reads, which a full disk must get back.
+	err = h.whileRoomLasts(ctx, h.replica.Volumes, func(ctx context.Context) (err error) {
+		result, err = h.verifyVolumes(ctx, r, attempts)
+		return err
+	})
+	return result, err
+}
+
+func (h *holder) verifyVolumes(ctx context.Context, r reading, attempts int) (result core.VolumeComparison, err error) {
 	var all []*verification
 	for _, name := range h.replica.Volumes {
 		v := h.newVerification(r, name, &result)
