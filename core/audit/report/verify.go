@@ -325,10 +325,10 @@ func (v *verification) checkTable(described *topic, t *Topic) error {
 	seen := map[string]bool{}
 	for i := range t.Rows {
 		row := &t.Rows[i]
-		if seen[row.ID] {
+		if seen[row.key()] {
 			return errAltered("the table %q has a row twice", t.ID)
 		}
-		seen[row.ID] = true
+		seen[row.key()] = true
 		for _, seq := range row.Records {
 			if !v.cited[seq] {
 				return errAltered("it lacks record %d, which the table %q cites", seq, t.ID)
@@ -350,6 +350,15 @@ func (v *verification) checkTable(described *topic, t *Topic) error {
 		return errAltered("the rows of the table %q are not in order", t.ID)
 	}
 	return nil
+}
+
+// key identifies a row in its table. The id of an event can repeat: a service that is deleted and applied again counts
+// its rollouts from 1. All other ids end with "@" and the number of a record.
+func (r *Row) key() string {
+	if len(r.Records) == 1 && !strings.Contains(r.ID, "@") {
+		return fmt.Sprintf("%s@%d", r.ID, r.Records[0])
+	}
+	return r.ID
 }
 
 // checkRow computes a row again from its records.
