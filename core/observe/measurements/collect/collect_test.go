@@ -212,6 +212,24 @@ func TestUsageOfSamples(t *testing.T) {
 	}
 }
 
+func TestUnmeasuredMemoryIsUnknown(t *testing.T) {
+	c, _ := newCollector(t)
+	begin := time.Now().Truncate(measure.Step).Add(-time.Minute)
+	last := map[string]used{}
+	c.noteUsage(last, []sdk.Usage{{ID: "a"}}, begin)
+	c.noteUsage(last, []sdk.Usage{{ID: "a", CPUNanos: uint64(measure.Step)}}, begin.Add(measure.Step))
+
+	got := points(t, c, "a")
+	for _, p := range got {
+		if p.CPU != 1 || !math.IsNaN(p.Memory) {
+			t.Errorf("%+v, want one core, and unknown memory", p)
+		}
+	}
+	if len(got) != 1 {
+		t.Errorf("%d points, want one", len(got))
+	}
+}
+
 func TestUnservedRequestsCountForTheService(t *testing.T) {
 	c, p := newCollector(t)
 	begin := time.Now().Truncate(measure.Step).Add(-time.Minute)

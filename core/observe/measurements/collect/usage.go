@@ -80,7 +80,7 @@ func (c *Collector) noteUsage(last map[string]used, samples []sdk.Usage, now tim
 				after = before.index
 			}
 		}
-		c.history.PutUsage(what, after, next.index, measure.Usage{CPU: float32(cpu), Memory: float32(s.Memory)})
+		c.history.PutUsage(what, after, next.index, measure.Usage{CPU: float32(cpu), Memory: residentBytes(s)})
 	}
 	if len(last) <= len(samples) {
 		return
@@ -90,6 +90,15 @@ func (c *Collector) noteUsage(last map[string]used, samples []sdk.Usage, now tim
 			delete(last, id)
 		}
 	}
+}
+
+// residentBytes returns the memory of a sample; NaN if it is unknown (I16). Nothing runs in 0 bytes, so that value
+// comes from a driver that cannot measure memory.
+func residentBytes(s *sdk.Usage) float32 {
+	if s.Memory <= 0 {
+		return float32(math.NaN())
+	}
+	return float32(s.Memory)
 }
 
 // cores returns the mean number of used cores between two samples; NaN if it is unknown.
