@@ -160,7 +160,7 @@ const (
 	// Only nodes have these states, between ready and patched.
 	StepDraining PatchStepState = "draining" // its instances are replaced on other nodes
 	StepUpdating PatchStepState = "updating" // the command of the node's configuration runs, or the machine restarts
-	StepChecking PatchStepState = "checking" // the node must be healthy before it takes instances again
+	StepChecking PatchStepState = "checking" // the node must be healthy, and then its services must serve again
 )
 
 // Over reports whether nothing more happens with the step.
@@ -168,7 +168,7 @@ func (s PatchStepState) Over() bool {
 	return s != StepScanning && s != StepReady && s != StepRolling && !s.OutOfService()
 }
 
-// OutOfService reports whether a node in this state must not run instances.
+// OutOfService reports whether a node in this state has its turn, so that no other one may begin.
 func (s PatchStepState) OutOfService() bool {
 	return s == StepDraining || s == StepUpdating || s == StepChecking
 }
@@ -185,6 +185,10 @@ type PatchNode struct {
 	Restart []string `json:"restart,omitempty"`
 	// Drained: the patch has drained the node, and ends the drain afterwards.
 	Drained bool `json:"drained,omitempty"`
+	// Served names the services that had a healthy instance on the node before its drain.
+	Served []string `json:"served,omitempty"`
+	// Resumed: the drain has ended, and the patch waits until those services serve again.
+	Resumed bool `json:"resumed,omitempty"`
 	// Left has the entries of Fixes and Restart that remain after the command.
 	Left []string `json:"left,omitempty"`
 	Note string   `json:"note,omitempty"` // why it waits or was skipped; why it has failed, with advice

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/e2e/harness"
 	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/e2e/soak"
@@ -58,6 +59,39 @@ func TestInterruptStopsWhatCannotMove(t *testing.T) {
 	if out := m.Must(t, "node", "drain", "n2", "-interrupt", "-wait"); !strings.Contains(out, "keeps volume db/data") {
 		t.Errorf("the drain has not ended:\n%s", out)
 	}
+}
+
+// An update that breaks the service of the first machine reaches no other one until that service is repaired.
+func TestPatchWaitsForInterruptedServices(t *testing.T) {
+	soak.Only(t)
+	m := harness.NewMaintained(t)
+	var declared []string
+	for _, name := range []string{"n2", "n3"} {
+		diary := harness.Diary{Name: "db-" + name, Volume: "data", Word: "one", More: harness.OnNode(name)}
+		declared = append(declared, diary.Write(t, m.Dir))
+		m.File(t, name+".wait", true)
+	}
+	m.Must(t, append([]string{"apply", "-yes"}, declared...)...)
+
+	request := core.PatchRequest{Nodes: []string{"n2", "n3"}, Run: true, Interrupt: true}
+	p, err := m.Nodes[0].API.StartPatch(m.Ctx, client.Write{}, request)
+	harness.FailOn(t, err)
+	m.Await(t, "a command runs", func() bool { return m.Exists("n2.runs") || m.Exists("n3.runs") })
+	first, second := m.Nodes[1], "n3"
+	if m.Exists("n3.runs") {
+		first, second = m.Nodes[2], "n2"
+	}
+	harness.ScriptIn(t, first.DataDir(), "cd volumes/db-*/data/1; rm log; mkdir log")
+	m.File(t, "n2.wait", false)
+	m.File(t, "n3.wait", false)
+
+	m.Await(t, "the service fails to start", func() bool { return strings.Contains(m.Must(t, "status"), "exited with") })
+	if out := m.Must(t, "patch", "show", p.ID); m.Exists(second+".runs") || !strings.Contains(out, "serve again: db-") {
+		t.Fatalf("the patch has not waited:\n%s", out)
+	}
+
+	harness.ScriptIn(t, first.DataDir(), "rmdir volumes/db-*/data/1/log")
+	m.Await(t, "the command runs on "+second, func() bool { return m.Exists(second + ".runs") })
 }
 
 func bodyOrError(url string) string {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 const (
@@ -18,6 +19,10 @@ const (
 	healthyWithin = 10 * time.Minute
 	// knownWithin is the time for which a patch waits until an updated machine has been compared with the advisories.
 	knownWithin = 30 * time.Minute
+	// servesWithin is the time in which the services of a node must serve again after its drain has ended.
+	servesWithin = 10 * time.Minute
+	// checkServicesEvery is the interval of checks in that time. The health of instances wakes no patch.
+	checkServicesEvery = 2 * time.Second
 )
 
 // Machine is the state of a node that a patch depends on.
@@ -30,6 +35,9 @@ type Machine struct {
 	Drained bool   // the node takes no instances
 	Runs    string // the remaining instances of a drained node, and what they wait for; empty: the patch need not wait
 	Ill     string // reason why the node is not healthy; empty: it is healthy
+
+	Serves []string // the services with a healthy instance on the node
+	Down   []string // those of PatchNode.Served that do not serve now
 
 	core.Machine
 	Known bool     // the installed packages have been compared with the advisories, or will not be
@@ -112,7 +120,8 @@ func (a *nodes) begin() {
 	}
 	n := &a.Nodes[chosen]
 	a.enter(n, core.StepDraining, "")
-	n.Drained = !a.look(n.Node).Drained
+	m := a.look(n.Node)
+	n.Drained, n.Served = !m.Drained, m.Serves
 	if n.Drained {
 		a.orders = append(a.orders, Order{Node: n.Node})
 	}
@@ -185,6 +194,9 @@ func (a *nodes) update(n *core.PatchNode, m *Machine) {
 // ends.
 func (a *nodes) check(n *core.PatchNode, m *Machine) {
 	switch {
+	case n.Resumed:
+		a.awaitServices(n, m)
+		return
 	case m.Broken != "":
 		a.fail(n, m.Broken)
 		return
@@ -217,7 +229,28 @@ func (a *nodes) check(n *core.PatchNode, m *Machine) {
 		a.stop(n, "the command has fixed nothing. The node takes instances again")
 		return
 	}
-	a.enter(n, core.StepPatched, "")
+
+	n.Resumed, n.Since = true, a.now
+	m.Drained = m.Drained && !n.Drained
+	a.awaitServices(n, m)
+}
+
+// awaitServices ends the turn of a node when its services serve again. If the update has broken them, it would do the
+// same on the other machines.
+func (a *nodes) awaitServices(n *core.PatchNode, m *Machine) {
+	down := english.Some(m.Down, 5)
+	switch {
+	case len(m.Down) == 0:
+		a.enter(n, core.StepPatched, "")
+	case m.Drained:
+		a.enter(n, core.StepPatched, "not started since the update, because an operator has drained the node: "+down)
+	case a.late(n, servesWithin):
+		a.stop(n, fmt.Sprintf("not serving %s after the update: %s. `instar status` shows why. The node takes instances",
+			servesWithin, down))
+	default:
+		n.Note = "it waits until these services serve again: " + down
+		a.wake = earlier(a.wake, a.now.Add(checkServicesEvery))
+	}
 }
 
 // serve enables a node again, unless it was drained before the patch.

@@ -97,6 +97,25 @@ func TestNodesOneAfterTheOther(t *testing.T) {
 	}
 }
 
+func TestNextNodeWaitsForTheServices(t *testing.T) {
+	for want, happens := range map[string]func(*Machine){
+		"n1 failed, n2 skipped":                   func(*Machine) {},
+		"n1 patched, n2 draining drained":         func(m *Machine) { m.Down = nil },
+		"n1 patched drained, n2 draining drained": func(m *Machine) { m.Drained = true },
+	} {
+		w := newWorld(t, "n1", "n2")
+		w.step(0)
+		w.nodes["n1"].Down = []string{"db"}
+		w.is(w.step(0), "n1 updating drained, n2 ready")
+		w.ran("n1", nil)
+		w.is(w.step(0), "n1 checking, n2 ready")
+		w.is(w.step(servesWithin-time.Second), "n1 checking, n2 ready")
+
+		happens(w.nodes["n1"])
+		w.is(w.step(time.Second), want)
+	}
+}
+
 func TestNodesStop(t *testing.T) {
 	late := func(w *world) string { return w.step(time.Minute + backWithin) }
 	for name, c := range map[string]struct {

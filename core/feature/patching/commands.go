@@ -174,6 +174,7 @@ func samePatch(a, b *core.Patch) bool {
 			return x.State == y.State && x.Note == y.Note && x.Rollout == y.Rollout && x.Wave == y.Wave &&
 				slices.Equal(x.Fixes, y.Fixes) && x.To == y.To
 		}) && slices.EqualFunc(a.Nodes, b.Nodes, func(x, y core.PatchNode) bool {
-		return x.State == y.State && x.Note == y.Note && x.Drained == y.Drained && slices.Equal(x.Left, y.Left)
+		return x.State == y.State && x.Note == y.Note && x.Drained == y.Drained && x.Resumed == y.Resumed &&
+			slices.Equal(x.Left, y.Left)
 	})
 }

@@ -200,6 +200,8 @@ func (f *Feature) machine(r state.Reader, p *core.Patch, node string) patch.Mach
 	member, _ := state.Members.Get(r, node)
 	m.Drained, m.Gone = member.Drain != nil, member.State != core.MemberActive
 	m.Window, m.Opens = closedWindow(r, node, f.Now())
+	m.Serves = servicesOn(r, node)
+	m.Down = stoppedServices(r, p, node, m.Serves)
 	if m.Drained {
 		m.Runs = remainingInstances(f.State.View(), node, f.Now())
 	}
@@ -210,6 +212,40 @@ func (f *Feature) machine(r state.Reader, p *core.Patch, node string) patch.Mach
 	assessment, assessed := state.Assessments.Get(r, m.Bill())
 	m.Known = m.Packages == "" || assessed && assessment.Bill == sbom.Document || made && sbom.Failure != ""
 	return m
+}
+
+// servicesOn returns the services that have a healthy instance on a node, sorted.
+func servicesOn(r state.Reader, node string) (names []string) {
+	standings := state.StandingsOf(r)
+	for _, inst := range state.Instances.By(r, state.ByNode, node) {
+		status, _ := standings.Of(&inst)
+		if inst.Run == "" && inst.Desired == core.DesiredRun && status.Healthy {
+			names = append(names, inst.Service)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// stoppedServices returns the services that a node served before a patch, and that have neither returned nor moved.
+func stoppedServices(r state.Reader, p *core.Patch, node string, serves []string) (names []string) {
+	at := slices.IndexFunc(p.Nodes, func(n core.PatchNode) bool { return n.Node == node })
+	if at < 0 {
+		return nil
+	}
+
+	for _, name := range p.Nodes[at].Served {
+		svc, exists := state.Services.Get(r, name)
+		if !exists || slices.Contains(serves, name) {
+			continue
+		}
+		revision, _ := state.Revisions.Get(r, core.RevisionID(name, svc.Active))
+		isDown := svc.Count > 0 && state.ServingOf(r, &svc).Healthy == 0
+		if revision.Spec.EveryNode || isDown {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // quorum is planning.Quorum with the current voters.
