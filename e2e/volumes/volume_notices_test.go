@@ -2,7 +2,9 @@ package volumes
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -55,7 +57,7 @@ func TestPlanAndStatusNameTheData(t *testing.T) {
 	// Each restore keeps the data that it replaces.
 	c.ApplyDiary(db)
 	c.Must("volume", "snapshot", "db")
-	saved := c.SnapshotsOf("db")[0].Name
+	saved := slices.Collect(maps.Values(c.SnapshotsOf("db")))[0].Name
 	c.Must("volume", "restore", "db", saved, "-yes")
 	c.Must("volume", "restore", "db", saved, "-yes")
 	status := c.Must("status")
