@@ -176,6 +176,9 @@ func (r *run) follow(
 		return len(doing) == 0 || len(step.Services) > 0
 	})
 	step.Took = since(began)
+	for i, failed := range step.Services { // a remark may name the cause
+		step.Services[i].Notes = r.described(failed.Service).Notes
+	}
 	if err != nil || len(step.Services) > 0 {
 		return false, err
 	}
@@ -232,6 +235,11 @@ func failedRollbackTask(v *state.View, rollout string) *core.Failure {
 	return nil
 }
 
+// described returns a service with the remarks of the current step.
+func (r *run) described(name string) *drill.Service {
+	return cmp.Or(r.changed[name], r.plan[name], &drill.Service{})
+}
+
 // currentPlan returns a plan with the revisions that serve now. The other services of the drill stay untested.
 func (r *run) currentPlan(services []string) drill.Plan {
 	plan, v := drill.Plan{}, r.State.View()
@@ -243,7 +251,7 @@ func (r *run) currentPlan(services []string) drill.Plan {
 		revision, _ := state.Revisions.Get(v, core.RevisionID(name, svc.Active))
 		s := &drill.Service{ServiceDrill: core.ServiceDrill{Service: name, Revision: svc.Active}, Spec: revision.Spec}
 		s.IsEmpty = r.plan[name] != nil && r.plan[name].IsEmpty
-		described := cmp.Or(r.changed[name], r.plan[name])
+		described := r.described(name)
 		s.Notes, s.Borrowed = slices.Clone(described.Notes), described.Borrowed
 		if svc.Count == 0 {
 			s.Skip("it is scaled to 0")

@@ -32,6 +32,8 @@ func TestMain(m *testing.M) {
 			err = s.Run(context.Background(), Command{Args: shell("echo " + s.Dir + "; sleep 600"), Stdout: os.Stdout})
 		}
 		fmt.Println(err)
+	case len(os.Args) == 3 && os.Args[1] == "conceal":
+		concealIn(os.Args[2])
 	default:
 		m.Run()
 	}

@@ -117,7 +117,7 @@ var machinePath = regexp.MustCompile(
 var comment = regexp.MustCompile(`(?m)^\s*[#;].*`)
 
 func ofProcess(s *core.Spec, w *workload, config func(core.Mount) []byte) []Need {
-	needs := OfUser(w.User)
+	needs := ofUser(w.User)
 	commands := [][]string{w.Command}
 	for _, t := range s.Tasks {
 		commands = append(commands, t.Command)
@@ -128,6 +128,12 @@ func ofProcess(s *core.Spec, w *workload, config func(core.Mount) []byte) []Need
 	for _, command := range commands {
 		if len(command) > 0 {
 			needs = append(needs, OfProgram(findProgram(s, command[0]))...)
+		}
+	}
+
+	for _, dir := range SearchPath(s) {
+		if !slices.Contains(usualPath, dir) {
+			needs = append(needs, Need{Path: dir, Text: "it looks for programs in " + dir})
 		}
 	}
 
@@ -149,8 +155,8 @@ func ofProcess(s *core.Spec, w *workload, config func(core.Mount) []byte) []Need
 	return needs
 }
 
-// OfUser returns the need for an account, unless every machine has that.
-func OfUser(name string) []Need {
+// ofUser returns the need for an account, unless every machine has that.
+func ofUser(name string) []Need {
 	if slices.Contains([]string{"", "0", "root", "nobody"}, name) {
 		return nil
 	}
@@ -189,6 +195,8 @@ func findProgram(s *core.Spec, name string) string {
 	}
 	return ""
 }
+
+var usualPath = []string{"/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"}
 
 // SearchPath returns the directories of the machine in the declared PATH of a process.
 func SearchPath(s *core.Spec) []string {
