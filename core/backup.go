@@ -49,6 +49,8 @@ type BackupRepository struct {
 	Misdated map[string]time.Time `json:"misdated,omitempty"`
 	// Warnings name the nodes that cannot use the repository. Only the answer to a BackupInit has them.
 	Warnings []string `json:"warnings,omitempty"`
+	// Unsaved is that of the latest backup. Older members ignore it.
+	Unsaved []Unsaved `json:"unsaved,omitempty"`
 }
 
 // BackupScheduledCheck is the key in BackupRepository.Failing for a check of a schedule that could not finish. Damage
@@ -149,6 +151,8 @@ type Backup struct {
 	// Omitted is what it lacks without being incomplete, such as excluded volumes.
 	Omitted []BackupGap   `json:"omitted,omitempty"`
 	Images  []BackupImage `json:"images,omitempty"`
+	// Unsaved is what its services need besides it.
+	Unsaved []Unsaved `json:"unsaved,omitempty"`
 }
 
 // BackupImage is the restic snapshot of a container image in a backup.
@@ -192,6 +196,8 @@ type BackupPart struct {
 	Revision int       `json:"revision,omitempty"` // that last wrote the data; 0: unknown
 	// Warnings name what a restore may not bring back as it was.
 	Warnings []string `json:"warnings,omitempty"`
+	// Unsaved is what its symbolic links lead to.
+	Unsaved []Unsaved `json:"unsaved,omitempty"`
 }
 
 // IsManaged reports whether the part has volumes that instar manages.

@@ -67,7 +67,9 @@ func TestUnsavedIsNamedAndConcealed(t *testing.T) {
 
 	link := fmt.Sprintf(`the link "pg_wal" in volume data leads to %q, which is in no backup`, wal)
 	named := []string{link, "its declaration names " + other + "/rows", "it reads " + other + "/fonts"}
-	s.Must("backup", "create")
+	s.expect(0, "backup create", named...)
+	s.expect(0, "backup show", named...)
+	s.expect(0, "cluster check", named...)
 	s.expect(1, "backup drill", append(named, "failed: db, stray;", "segment: No such file", "rows: No such file",
 		"without its constraint node.name = n1", "bin/busybox, which is in no backup",
 		"not checked: pinned, plain, reader; with remarks: pinned, reader)")...)

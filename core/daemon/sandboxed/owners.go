@@ -3,14 +3,12 @@ package sandboxed
 import (
 	"cmp"
 	"fmt"
-	"io/fs"
-	"path/filepath"
+	"os"
 	"slices"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/feature/backup/drill"
+	"github.com/instarhq/instar/core/platform/volumedir"
 )
 
 // idRange is a uid_range of the process driver.
@@ -50,19 +48,15 @@ func (r *run) keepsUser(s *drill.Service) bool {
 // translateOwners gives the restored files in a directory to the users of the sandbox.
 func (r *run) translateOwners(dir string) error {
 	ids := cmp.Or(r.keptIDs, defaultIDs)
-	return filepath.WalkDir(dir+"/", func(path string, entry fs.DirEntry, err error) error {
-		if entry == nil { // the volume has no data yet
+	err := volumedir.Walk(dir, func(f volumedir.Found) error {
+		uid, gid := ids.inSandbox(int(f.Stat.Uid)), ids.inSandbox(int(f.Stat.Gid))
+		if uid == int(f.Stat.Uid) && gid == int(f.Stat.Gid) {
 			return nil
 		}
-		var file unix.Stat_t
-		if err := cmp.Or(err, unix.Lstat(path, &file)); err != nil {
-			return err
-		}
-
-		uid, gid := ids.inSandbox(int(file.Uid)), ids.inSandbox(int(file.Gid))
-		if uid == int(file.Uid) && gid == int(file.Gid) {
-			return nil
-		}
-		return unix.Lchown(path, uid, gid)
+		return os.Lchown(f.Path, uid, gid)
 	})
+	if os.IsNotExist(err) { // the volume has no data yet
+		return nil
+	}
+	return err
 }

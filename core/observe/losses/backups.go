@@ -21,7 +21,7 @@ func (f *Facts) ofBackups() []core.Risk {
 		out = finding(core.SeverityWarning, "instar backup init ADDRESS, then instar backup schedule",
 			"no backups are set up")
 	}
-	return slices.Concat(out, f.ofBackupDrills(), f.ofDrill())
+	return slices.Concat(out, f.ofUnsaved(), f.ofBackupDrills(), f.ofDrill())
 }
 
 func (f *Facts) age(since time.Time) core.Duration {

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/volumedir"
 )
 
 // BehindLinks returns what the symbolic links of a volume lead to, outside of the volumes of its service and of a
@@ -22,18 +23,17 @@ func BehindLinks(
 		follow = followOnMachine
 	}
 
-	err = filepath.WalkDir(dir+"/", func(file string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.Type() != fs.ModeSymlink {
-			return cmp.Or(unlessDeleted(err), ctx.Err())
+	err = volumedir.Walk(dir, func(f volumedir.Found) error {
+		if f.Info.Mode().Type() != fs.ModeSymlink {
+			return ctx.Err()
 		}
-		target, err := os.Readlink(file)
+		target, err := os.Readlink(f.Path)
 		if err != nil {
 			return unlessDeleted(err)
 		}
 
-		name, _ := filepath.Rel(dir, file) // it is below dir
 		if !filepath.IsAbs(target) {
-			target = filepath.Join(filepath.Dir(name), target)
+			target = filepath.Join(filepath.Dir(f.Name), target)
 		}
 		if filepath.IsLocal(target) {
 			return nil
@@ -41,16 +41,16 @@ func BehindLinks(
 
 		need, isOutside := follow(s, v, filepath.Clean(target))
 		if isOutside && !IsSaved(b, need.Path) {
-			need.Text = fmt.Sprintf("the link %.100q in volume %s leads to %s", name, v.Name, need.Text)
+			need.Text = fmt.Sprintf("the link %.100q in volume %s leads to %s", f.Name, v.Name, need.Text)
 			needs = append(needs, need)
 		}
 		return nil
 	})
 	slices.SortStableFunc(needs, func(a, b Need) int { return cmp.Compare(b.Kind, a.Kind) })
-	return needs, err
+	return needs, unlessDeleted(err)
 }
 
-// unlessDeleted drops the error about a file that a running service has deleted.
+// unlessDeleted drops the error about a file that a running service has deleted, or a volume without data.
 func unlessDeleted(err error) error {
 	if os.IsNotExist(err) {
 		return nil

@@ -173,6 +173,9 @@ func (u commands) printBackup(b *core.Backup) {
 	for _, gap := range b.Omitted {
 		u.Say("  without %s\n", table.Clean(gap.What+": "+gap.Reason))
 	}
+	for _, need := range b.Unsaved {
+		u.Say("%s %s\n", u.Style.Warn("!"), table.Clean(need.Service+": "+need.Sentence()))
+	}
 }
 
 func (u commands) backupFiles(c *cli.Context, api *client.Client) error {

@@ -72,6 +72,7 @@ func (r *runner) create(ctx context.Context, job *core.BackupJob) (*core.Backup,
 			job.Result += "; warning about " + part.Text() + ": " + warning
 		}
 	}
+	job.Result += describeUnsaved(backup)
 	if len(backup.Missing) == 0 {
 		return backup, nil
 	}
@@ -169,6 +170,7 @@ func (r *runner) saveIndex(
 		return saved, err
 	}
 	added := r.saveImages(ctx, repository, r.exporter(b)) // after the state, so that none of its images is missing
+	addUnsaved(r.State.View(), b)
 	index, err := json.MarshalIndent(b, "", "  ")
 	err = errors.Join(err, os.WriteFile(filepath.Join(dir, backupindex.IndexFile), append(index, '\n'), 0o600),
 		os.WriteFile(filepath.Join(dir, backupindex.KeyFile), secret.LockedKey, 0o600))
@@ -217,12 +219,14 @@ func (r *runner) writeState(ctx context.Context, path, recipient string, b *core
 // whose driver can export it.
 type notingExporter struct {
 	snapshot.Artifacts
+	view   *state.View
 	inUse  state.ArtifactSet
 	backup *core.Backup
 }
 
 func (r *runner) exporter(b *core.Backup) notingExporter {
-	return notingExporter{Artifacts: r.Maker.Artifacts, inUse: state.Artifacts(r.State.View()), backup: b}
+	view := r.State.View()
+	return notingExporter{Artifacts: r.Maker.Artifacts, view: view, inUse: state.Artifacts(view), backup: b}
 }
 
 func (n notingExporter) Export(ctx context.Context, driver string, digest core.Digest, w io.Writer) error {
@@ -238,6 +242,7 @@ func (n notingExporter) noteGap(driver string, digest core.Digest, err error) {
 	if _, isUsed := n.inUse[driver][digest]; isUsed && core.CodeOf(err) != core.CodeUnsupported {
 		lack(n.backup, core.ArtifactsContent, why)
 	} else {
+		addUnsavedArtifact(n.view, n.backup, digest)
 		n.backup.Omitted = append(n.backup.Omitted, core.BackupGap{What: core.ArtifactsContent, Reason: why})
 	}
 }

@@ -169,6 +169,8 @@ func noteSaved(r state.Reader, stored *core.BackupRepository, backup *core.Backu
 	if len(backup.Missing) == 0 {
 		stored.Complete = backup.Time
 	}
+	stored.Unsaved = backup.Unsaved[:min(len(backup.Unsaved), mostUnsaved)]
+
 	earlier := stored.Saved
 	stored.Saved = map[string]time.Time{}
 	for id, at := range earlier {

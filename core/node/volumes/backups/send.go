@@ -52,6 +52,7 @@ func (w *Worker) send(ctx context.Context, r *restic.Repository, t *core.BackupT
 
 	part.Snapshot, part.Files, part.Bytes, part.Added = saved.ID, saved.Files, saved.Bytes, saved.Added
 	part.Warnings = w.findWarnings(ctx, r, &source, part)
+	w.findUnsaved(ctx, t.Job, source.Dir, part)
 	return nil
 }
 
