@@ -40,7 +40,7 @@ func (r *run) userIDs() string {
 
 // keepsUser reports whether the process driver gives all instances of a service the same id of its range.
 func (r *run) keepsUser(s *drill.Service) bool {
-	isWritten := func(v core.VolumeSpec) bool { return v.Source != "" && !v.ReadOnly }
+	isWritten := func(v core.VolumeSpec) bool { return (v.Source != "" || v.Shared) && !v.ReadOnly }
 	hasName := cmp.Or(drill.WorkloadOf(&s.Spec).User, r.users[s.Service]) != ""
 	return s.Spec.Compute.Driver == drill.ProcessDriver && !hasName && slices.ContainsFunc(s.Spec.Volumes, isWritten)
 }

@@ -14,10 +14,10 @@ import (
 // keptUsersFile has, in the state directory, the user ids that services keep.
 const keptUsersFile = "users.json"
 
-// needsKeptUser reports whether an instance writes to a directory of the operator. The driver must not change owners
+// needsKeptUser reports whether an instance writes to a source or a shared volume. The driver must not change owners
 // there, so all instances of the service need the same user.
 func needsKeptUser(volumes []sdk.Volume) bool {
-	return slices.ContainsFunc(volumes, func(v sdk.Volume) bool { return !v.Managed && !v.Own && !v.ReadOnly })
+	return slices.ContainsFunc(volumes, func(v sdk.Volume) bool { return !v.Own && !v.ReadOnly })
 }
 
 func (r idRange) has(id int) bool { return id >= r.first && id <= r.last }
