@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,7 +60,7 @@ type database struct {
 
 // startDatabase always returns a database, which the caller must close. It has two nodes, of which the first has the
 // proxy; with onHosts three voters, each with a proxy and a host that can die.
-func startDatabase(ctx context.Context, system, images string, onHosts bool) (db *database, err error) {
+func startDatabase(ctx context.Context, system string, o options, onHosts bool) (db *database, err error) {
 	db = &database{system: system}
 	servers, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres") // the pattern is valid
 	if len(servers) == 0 {
@@ -77,7 +78,7 @@ func startDatabase(ctx context.Context, system, images string, onHosts bool) (db
 		return db, err
 	}
 	options := node.ClusterOptions{
-		Bin: filepath.Join(repository, "build/bin"), Dir: db.dir, Voters: 1, Workers: 1,
+		Bin: cmp.Or(o.bin, filepath.Join(repository, "build/bin")), Dir: db.dir, Voters: 1, Workers: 1,
 		NodeConfig: func(i int) string {
 			if i == 1 || onHosts {
 				return "compute \"process\" \"local\" {}\ntraffic \"proxy\" \"local\" {}\n"
@@ -98,7 +99,7 @@ func startDatabase(ctx context.Context, system, images string, onHosts bool) (db
 		return db, err
 	}
 	for _, n := range db.cluster.Nodes {
-		if err := db.mountNew(ctx, images, filepath.Join(n.DataDir(), "volumes")); err != nil {
+		if err := db.mountNew(ctx, o.images, filepath.Join(n.DataDir(), "volumes")); err != nil {
 			return db, err
 		}
 	}

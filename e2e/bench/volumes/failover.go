@@ -36,7 +36,7 @@ type failover struct {
 
 // measureFailover compares the throughput with and without copies in turn, and then cuts the power under load.
 func measureFailover(ctx context.Context, system string, o options) (f failover, err error) {
-	db, err := startDatabase(ctx, system, o.images, true)
+	db, err := startDatabase(ctx, system, o, true)
 	defer func() { err = errors.Join(err, db.close()) }()
 	if err == nil {
 		err = db.fill(ctx, o.scale)

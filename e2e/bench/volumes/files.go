@@ -22,7 +22,7 @@ const (
 
 // measureFiles runs a small database with a copy on ext4, beside more and more files. counts begins with 0.
 func measureFiles(ctx context.Context, counts []string, o options) (rows []report.Row, err error) {
-	db, err := startDatabase(ctx, "ext4", o.images, false)
+	db, err := startDatabase(ctx, "ext4", o, false)
 	defer func() { err = errors.Join(err, db.close()) }()
 	if err != nil {
 		return nil, err

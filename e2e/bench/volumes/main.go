@@ -12,6 +12,7 @@
 //
 // A third part compares the adoption of a directory with `cp -a` and a sync.
 // A fourth part measures what many unchanged files add to the cost of a copy.
+// A fifth part compares `instar volume verify` with sha256sum of the volume and its copy.
 package main
 
 import (
@@ -55,6 +56,9 @@ type options struct {
 	check   bool
 	adopt   bool
 	images  string
+	compare int
+	toCopy  bool
+	bin     string
 }
 
 func main() {
@@ -66,11 +70,14 @@ func main() {
 	flag.IntVar(&o.scale, "scale", 68, "the size of the database, in units of 15 MiB")
 	flag.IntVar(&o.rounds, "rounds", 4, "snapshots of each kind, and turns with and without copies; the medians count")
 	flag.IntVar(&o.moves, "moves", 3, "moves of the volume; the median counts")
+	flag.BoolVar(&o.toCopy, "to-copy", false, "the target of each move has a copy")
 	flag.BoolVar(&o.check, "check", true, "also restore a snapshot, and check the database with pg_amcheck")
 	flag.StringVar(&o.images, "images", "/var/tmp", "a folder on a disk for the loop files")
 	flag.BoolVar(&o.adopt, "adopt", true, "also compare an adoption with cp -a, in the folder of -images")
+	flag.IntVar(&o.compare, "compare", 1024, "the MiB for which a comparison is measured; 0: none")
+	flag.StringVar(&o.bin, "bin", "", "a folder with other programs than build/bin, such as those of the last release")
 	limit := flag.Duration("limit", runLimit, "fail after this time")
-	report.ParseFlags("-scale 2 -rounds 1 -moves 1 -load 4s -copies btrfs -files 3000")
+	report.ParseFlags("-scale 2 -rounds 1 -moves 1 -load 4s -copies btrfs -files 3000 -compare 64")
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	ctx, cancel := context.WithTimeoutCause(ctx, *limit, fmt.Errorf("not finished after %s: raise -limit", *limit))
@@ -90,6 +97,10 @@ func run(ctx context.Context, o options) error {
 	if o.adopt {
 		adopted, err := measureAdoptions(ctx, o)
 		rows, failures = adopted, append(failures, err)
+	}
+	if o.compare > 0 {
+		compared, err := measureComparison(ctx, o)
+		rows, failures = append(rows, compared...), append(failures, err)
 	}
 	isComma := func(r rune) bool { return r == ',' }
 	if o.files != "" {
@@ -129,7 +140,7 @@ type result struct {
 
 // measure runs all operations on one file system. withSmall: it first runs them on a small volume, for the memory.
 func measure(ctx context.Context, system string, o options, withSmall bool, until time.Time) (r result, err error) {
-	db, err := startDatabase(ctx, system, o.images, false)
+	db, err := startDatabase(ctx, system, o, false)
 	defer func() { err = errors.Join(err, db.close()) }()
 	if err != nil {
 		return r, err
@@ -167,6 +178,15 @@ func runOperations(ctx context.Context, db *database, o options, ways []string, 
 		return err
 	}
 	for range o.moves {
+		if o.toCopy {
+			if err := db.declare(ctx, "copies = 2"); err != nil {
+				return nil, 0, err
+			}
+			if err := db.awaitCopy(ctx); err != nil {
+				return nil, 0, err
+			}
+		}
+
 		to, err := db.otherNode(ctx)
 		if err == nil {
 			err = record("move", "volume", "move", service, "-to", to, "-yes")
