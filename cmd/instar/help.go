@@ -15,7 +15,7 @@ var helpGroups = []struct{ title, commands string }{
 	{"Data", "volume secret backup snapshot checkpoint recovery"},
 	{"Security", "policy vulnerabilities patch sbom advisories drift"},
 	{"Audit", "audit report"},
-	{"Cluster", "cluster node driver debug"},
+	{"Cluster", "cluster node target driver debug"},
 	{"Access", "login context whoami token"},
 	{"Client", "completion version"},
 }

@@ -94,7 +94,10 @@ func tearDown(c *cli.Context) error {
 	}
 	fmt.Fprintf(c.App.Writer, "stopped %s, %s and %s of %s\n", english.Count(torn.Instances, "instance"),
 		english.Count(torn.Routes, "route"), english.Count(torn.Targets, "driver"), dir)
-	if torn.Shared > 0 {
+	if torn.Shared > 0 && torn.Paused {
+		fmt.Fprintln(c.App.Writer,
+			"kept the instances and routes of shared targets: this cluster was restored, and its original may use them")
+	} else if torn.Shared > 0 {
 		fmt.Fprintln(c.App.Writer,
 			"kept the instances and routes of targets that all nodes share; to stop them for the whole cluster, add -shared")
 	}

@@ -51,11 +51,12 @@ func (d *Daemon) runAgent(ctx context.Context) error {
 			Certificates: agent.Certificates{
 				Get: d.secrets.Certificate, Users: d.secrets.RouteUsers, Dir: d.dir.File(datadir.Certificates),
 			},
-			Archive: d.archive,
-			Links:   d.links,
-			Volumes: d.volumesConfig(),
-			Stopped: d.shutdown.Stopped(),
-			Booted:  d.shutdown.HasBooted(),
+			Archive:    d.archive,
+			NotePaused: d.dir.NotePaused,
+			Links:      d.links,
+			Volumes:    d.volumesConfig(),
+			Stopped:    d.shutdown.Stopped(),
+			Booted:     d.shutdown.HasBooted(),
 		}
 		if d.volumes != nil {
 			config.Volumes.Copier, config.Volumes.Replicas, config.Fences = d.volumes, d.replicas, d.fences

@@ -18,9 +18,9 @@ type Standings struct {
 
 // nodeStandings is the part of Standings that is the same for all services.
 type nodeStandings struct {
-	offline map[string]string // by node: why the reports of its agent do not count
-	shared  map[string]bool   // lease ids of shared targets, whose instances do not depend on a node
-	partial bool              // a node that answers cannot reach all others
+	offline map[string]string     // by node: why the reports of its agent do not count
+	shared  map[string]core.Lease // by id: of shared targets, whose instances do not depend on a node
+	partial bool                  // a node that answers cannot reach all others
 }
 
 // Standing is the current state of an instance.
@@ -40,7 +40,7 @@ func StandingsOf(r Reader) *Standings {
 var derivedStandings = Derive(readNodeStandings, core.KindNodeStatus, core.KindMember, core.KindLease, core.KindNode)
 
 func readNodeStandings(r Reader) nodeStandings {
-	s := nodeStandings{offline: map[string]string{}, shared: map[string]bool{}}
+	s := nodeStandings{offline: map[string]string{}, shared: map[string]core.Lease{}}
 	for name, status := range NodeStatuses.All(r) {
 		if status.State != core.NodeReady {
 			s.offline[name] = "node " + name + " is " + status.Text()
@@ -51,8 +51,8 @@ func readNodeStandings(r Reader) nodeStandings {
 			s.offline[name] = "node " + name + " is removed from the cluster"
 		}
 	}
-	for id := range Leases.All(r) {
-		s.shared[id] = true
+	for id, lease := range Leases.All(r) {
+		s.shared[id] = lease
 	}
 	for name, node := range Nodes.All(r) {
 		s.partial = s.partial || s.offline[name] == "" && len(node.Unreached) > 0
@@ -90,7 +90,8 @@ func (s *Standings) Of(inst *core.Instance) (Standing, bool) {
 
 // whyUnknown returns the reason why the last report of an instance does not count; empty if it does.
 func (s *Standings) whyUnknown(inst *core.Instance) string {
-	if s.restored {
+	lease := core.LeaseID(core.DriverCompute, inst.Driver, inst.Target)
+	if s.restored || s.shared[lease].Paused {
 		found, ok := Findings.Get(s.reader, core.FindingID(inst.Node, inst.Driver, inst.Target, inst.ID))
 		switch {
 		case !ok:
@@ -100,7 +101,7 @@ func (s *Standings) whyUnknown(inst *core.Instance) string {
 		}
 		return found.Unhealthy
 	}
-	if s.shared[core.LeaseID(core.DriverCompute, inst.Driver, inst.Target)] {
+	if _, shared := s.shared[lease]; shared {
 		return ""
 	}
 	return s.offline[inst.Node]

@@ -18,6 +18,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/cloudwatch"
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/sts"
 
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/keyed"
@@ -42,6 +43,8 @@ type target struct {
 	ec2         *ec2.Client
 	s3          *s3.Client
 	cloudwatch  *cloudwatch.Client
+	sts         *sts.Client
+	caller      caller
 	inventory   *inventory
 	services    keyed.Mutex // serialises the launches of a service, so that each one counts those before it
 
@@ -62,7 +65,7 @@ func newTarget(
 	keys.provider, account.Credentials = account.Credentials, keys
 	t := &target{
 		Session: s, name: req.Target, cluster: req.Cluster, config: config, credentials: keys,
-		ec2: ec2.NewFromConfig(account), cloudwatch: cloudwatch.NewFromConfig(account),
+		ec2: ec2.NewFromConfig(account), cloudwatch: cloudwatch.NewFromConfig(account), sts: sts.NewFromConfig(account),
 		s3:     s3.NewFromConfig(account, func(o *s3.Options) { o.UsePathStyle = config.Endpoint != "" }),
 		images: map[string]*image{}, warnings: map[string]string{},
 	}
@@ -135,6 +138,9 @@ func (t *target) health(ctx context.Context) sdk.Health {
 	})
 	if err != nil && !isThrottled(err) {
 		h.Healthy, h.Reason = false, t.credentials.explainEncoding(explain(err)).Error()
+	}
+	if h.Healthy {
+		h.Attributes[sdk.Identity] = t.identity(ctx)
 	}
 	t.warn("spot notices", t.inventory.noticeError())
 	t.mu.Lock()

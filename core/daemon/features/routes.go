@@ -129,6 +129,7 @@ func (a *API) clusterRoutes() []route.Route {
 			Addresses: a.addresses,
 		}.Routes(),
 		clusterapi.Addresses{State: a.State, Commands: a.Engine, Ask: a.addresses}.Routes(),
+		clusterapi.Targets{State: a.State, Now: a.Now}.Routes(),
 		clusterapi.Probes{Node: n.Name, Version: n.Version, State: a.State, Leader: n.Leader, Waiting: n.Waiting}.Routes(),
 		accessapi.SignIn{Node: n.Name, State: a.State, Provider: a.SSO, Now: a.Now}.Routes(),
 		tokens.Routes(),

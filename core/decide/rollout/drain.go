@@ -9,7 +9,8 @@ import (
 )
 
 // An instance that serves leaves in two steps: it drains, and is destroyed when no reachable traffic target can send to
-// it any more, or at its drain deadline (invariant I5).
+// it any more, or at its drain deadline (invariant I5). That deadline does not count while a target may send new
+// requests to it.
 
 // drain takes instances out of traffic. One that no data plane can have is destroyed at once. An empty reason keeps the
 // one that the instance has.
@@ -136,6 +137,8 @@ func (p *planner) drainLag(inst *Instance) string {
 			s := route.status(t)
 			applied := s != nil && (s.Generation > inst.Left || s.Generation >= route.Generation)
 			switch quiet := applied && containsSorted(s.Quiet, inst.ID); {
+			case !applied && route.isStuckAt(t) && p.canAnswer(inst):
+				return route.describeStuck(t)
 			case quiet, p.v.Nodes[t.Node].Off, p.v.Nodes[t.Node].State >= NodeDown:
 			case late && (applied || !t.Healthy && p.v.Nodes[t.Node].State != NodeUnreachable):
 				// The data plane of an unreachable node may serve with its old routes: wait until the node answers, or
@@ -153,11 +156,23 @@ func (p *planner) drainLag(inst *Instance) string {
 	return why
 }
 
-// awaitsTrafficNode reports whether a drain could not end now, because a traffic node is unreachable and not down yet.
-// An instance that must end before its successor starts should serve until then, or requests would wait for that node.
+// canAnswer reports whether an instance is of use to a target that still sends to it.
+func (p *planner) canAnswer(inst *Instance) bool {
+	n := p.v.node(&inst.Instance)
+	return inst.Status.Healthy && n.State < NodeDown && !n.Stops
+}
+
+// awaitsTrafficNode reports whether a drain could not end now, because a traffic node is unreachable and not down yet,
+// or a target cannot be controlled. An instance that must end before its successor starts should serve until then, or
+// requests would wait for that node.
 func (p *planner) awaitsTrafficNode() bool {
+	isUseful := slices.ContainsFunc(p.v.Instances, func(inst Instance) bool { return p.canAnswer(&inst) })
 	for i := range p.v.Routes {
 		for _, t := range p.v.targetsOf(&p.v.Routes[i].Spec) {
+			if route := &p.v.Routes[i]; isUseful && route.isStuckAt(t) {
+				p.wait("the old instance serves on: %s", route.describeStuck(t))
+				return true
+			}
 			if n := p.v.Nodes[t.Node]; n.State == NodeUnreachable && !n.Off {
 				p.wait("the old instance serves until node %s answers or is down: it is %s", t.Node, n.StateText)
 				return true
@@ -179,7 +194,8 @@ func (p *planner) hasUnconfirmedDrain() bool {
 			route := &p.v.Routes[j]
 			for _, t := range p.v.targetsOf(&route.Spec) {
 				s := route.status(t)
-				if t.Healthy && (s == nil || s.Generation <= inst.Left && s.Generation < route.Generation) {
+				maySend := t.Healthy || route.isStuckAt(t)
+				if maySend && (s == nil || s.Generation <= inst.Left && s.Generation < route.Generation) {
 					return true
 				}
 			}

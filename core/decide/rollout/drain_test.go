@@ -61,3 +61,34 @@ func TestTargetThatDoesNotApplyKeepsInstances(t *testing.T) {
 		t.Errorf("desired state %s", w.instances[gone].Desired)
 	}
 }
+
+func TestUncontrolledTargetKeepsInstances(t *testing.T) {
+	for name, release := range map[string]func(w *world){
+		"it is given up": func(w *world) { w.targets[1].GiveUp, w.targets[1].GivenUp = "", true },
+		"it is repaired": func(w *world) {
+			w.targets[1].GiveUp, w.targets[1].Healthy = "", true
+			w.runAgents()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := deployed(t, specOf("web"))
+			w.targets[1].Healthy, w.targets[1].GiveUp = false, "the command"
+			must(t, w.scale(2))
+			w.plan(99)
+			w.applyRoute(&w.targets[0], "web")
+			w.reportRoute(&w.targets[0], "web")
+
+			w.now = w.now.Add(time.Hour)
+			w.plan(99)
+			if w.instances["web-0003"].Desired != core.DesiredDrain || !strings.Contains(w.last.Waiting, "the command") {
+				t.Fatalf("n2 may send to it: %s, waiting %q", w.instances["web-0003"].Desired, w.last.Waiting)
+			}
+
+			release(w)
+			w.plan(99)
+			if got := w.instances["web-0003"].Desired; got != core.DesiredDestroy {
+				t.Errorf("desired state %s", got)
+			}
+		})
+	}
+}

@@ -13,6 +13,10 @@ import (
 
 // Plan decides the next step of a service. A rollout may enter several phases in one call.
 func Plan(v View, now time.Time) Decision {
+	if v.Paused != "" { // its stored instances may have ended long ago
+		return Decision{Waiting: v.Paused}
+	}
+
 	p := newPlanner(&v, now.UTC().Round(0))
 	for p.runStep() {
 	}

@@ -277,21 +277,30 @@ func (p *planner) routesLag() string {
 	return ""
 }
 
-// routeLag says which healthy target has not applied a stored route yet; empty if all have.
+// routeLag says which target that may forward has not applied a stored route yet; empty if all have.
 func (p *planner) routeLag(route *Route) string {
-	healthy, unhealthy := 0, ""
+	settled, unhealthy := 0, ""
 	for _, t := range p.v.targetsOf(&route.Spec) {
+		if t.GivenUp {
+			settled++
+			continue
+		}
+
+		s := route.status(t)
+		isBehind := s == nil || s.Generation < route.Generation || s.Removed != route.Removed
+		if isBehind && route.isStuckAt(t) {
+			return route.describeStuck(t)
+		}
 		if !t.Healthy {
 			unhealthy = " (" + t.Node + "/" + t.Name + ": " + t.Reason + ")"
 			continue
 		}
-		healthy++
-		s := route.status(t)
-		if s == nil || s.Generation < route.Generation || s.Removed != route.Removed {
+		settled++
+		if isBehind {
 			return "route " + route.Name + " is not in effect yet at " + t.Node + "/" + t.Name + applyFailure(s)
 		}
 	}
-	if healthy == 0 && !route.Removed {
+	if settled == 0 && !route.Removed {
 		return "route " + route.Name + " has no healthy traffic target of driver " + route.Spec.Driver + unhealthy
 	}
 	return ""

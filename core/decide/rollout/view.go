@@ -48,6 +48,8 @@ type View struct {
 	FromBlocked bool
 	// DeferDrift: enough other services replace drifted instances now. This one must wait for its turn.
 	DeferDrift bool
+	// Paused says which target of the service's instances is paused since a restore; empty: none.
+	Paused string
 	// Floor is set after a restore. A route with a generation up to Floor was written before the restore, and a data
 	// plane may have a newer one. New generations are greater than Floor + Seq: see state.RouteClock.
 	Floor uint64
@@ -74,6 +76,11 @@ type Target struct {
 	Node, Driver, Name string
 	Healthy            bool
 	Reason             string // why it is not healthy
+	// GiveUp is set if the target is not healthy, but may still forward by its last routes. It is the command with
+	// which an operator denies that.
+	GiveUp  string
+	GivenUp bool // nothing waits for it
+	Shared  bool // of cluster scope
 }
 
 // Node is the state of a node. The zero Node is ready.
@@ -169,6 +176,29 @@ func (r *Route) status(t *Target) *core.RouteStatus {
 		return nil
 	}
 	return &r.Statuses[i]
+}
+
+// isStuckAt reports whether a target that cannot be controlled may still serve the route. What a shared target has
+// applied is unknown after its lease has moved.
+func (r *Route) isStuckAt(t *Target) bool {
+	if t.GiveUp == "" {
+		return false
+	}
+	s := r.status(t)
+	if s == nil || s.Generation == 0 {
+		return t.Shared
+	}
+	return !s.Removed
+}
+
+// describeStuck says why a route waits for a target that cannot be controlled.
+func (r *Route) describeStuck(t *Target) string {
+	at := t.Node + "/" + t.Name
+	if t.Shared {
+		at = t.Driver + "/" + t.Name
+	}
+	return "route " + r.Name + " cannot be changed at " + at + ", which may still forward requests (" + t.Reason +
+		"); if it does not: " + t.GiveUp
 }
 
 // sortStatuses sorts the statuses of each route by node and target. The caller's routes stay as they are.

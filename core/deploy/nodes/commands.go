@@ -12,6 +12,7 @@ import (
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/targets"
 )
 
 // Commands has the commands on nodes. All fields are required.
@@ -141,11 +142,10 @@ func (c *Commands) RemoveUnknownNode(ctx context.Context, meta core.Meta, node s
 			return core.Errorf(core.CodeNotFound, "no instance is on a node %q that is not in the cluster", node).
 				WithObject(core.KindNode, node)
 		}
-		for id, inst := range state.Instances.By(tx, state.ByNode, node) {
-			state.InstanceStatuses.Put(tx, id, core.InstanceStatus{
-				Format: core.Format, ID: id, Service: inst.Service, Node: node, Run: inst.Run, Phase: core.InstanceGone,
-				Updated: c.Now().UTC().Round(0),
-			})
+		for _, inst := range state.Instances.By(tx, state.ByNode, node) {
+			if _, shared := targets.ComputeLease(tx, inst.Driver, inst.Target); !shared {
+				markGone(tx, &inst, c.Now())
+			}
 		}
 		return nil
 	})

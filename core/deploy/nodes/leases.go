@@ -10,6 +10,7 @@ import (
 	"github.com/instarhq/instar/core/decide/place"
 	"github.com/instarhq/instar/core/platform/heartbeat"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/findings"
 	"github.com/instarhq/instar/core/state/loop"
 )
 
@@ -41,16 +42,20 @@ func newLeaseAssigner(w *watcher) *leaseAssigner {
 func (a *leaseAssigner) reconcile(ctx context.Context) error {
 	if len(a.decide(a.State.View())) > 0 {
 		meta := core.VerbLeaseGive.By(loop.Principal, "")
-		var given []core.Lease
+		var given, moved []core.Lease
 		_, err := a.State.Update(ctx, meta, func(tx *state.Tx) error {
-			given = a.decide(tx)
+			given, moved = a.decide(tx), nil
 			for i := range given {
 				verb, reason := core.VerbLeaseGive, given[i].Driver+"/"+given[i].Target+" to "+given[i].Node
 				if given[i].Node == "" {
 					verb, reason = core.VerbLeaseTake, given[i].Driver+"/"+given[i].Target
 				}
 				tx.Describe(verb, reason)
-				state.Leases.Put(tx, core.LeaseID(core.DriverKind(given[i].Kind), given[i].Driver, given[i].Target), given[i])
+				if old, _ := state.Leases.Get(tx, given[i].ID()); old.Epoch != given[i].Epoch {
+					moved = append(moved, given[i])
+				}
+				state.Leases.Put(tx, given[i].ID(), given[i])
+				findings.Follow(tx, &given[i])
 			}
 			assignHolders(tx, maxMoves)
 			return nil
@@ -58,8 +63,8 @@ func (a *leaseAssigner) reconcile(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		for i := range given {
-			a.noteTime(&given[i])
+		for i := range moved {
+			a.noteTime(&moved[i])
 		}
 	}
 	return a.moveInstances(ctx)
@@ -137,6 +142,7 @@ type candidate struct {
 	open    bool // it is ready, and neither drains nor leaves
 	away    bool // it is unreachable or down
 	healthy bool // its target is healthy
+	backend core.Backend
 }
 
 // decide returns the leases that must be written.
@@ -147,7 +153,9 @@ func (a *leaseAssigner) decide(r state.Reader) []core.Lease {
 			continue
 		}
 		for _, t := range node.Targets {
-			if t.Scope != core.ScopeCluster || t.Kind == core.DriverMetrics {
+			// The scope is unknown while a driver starts.
+			isShared := t.Scope == core.ScopeCluster || t.Scope == "" && state.Leases.Seq(r, t.ID()) != 0
+			if !isShared || t.Kind == core.DriverMetrics {
 				continue
 			}
 			id := core.LeaseID(t.Kind, t.Driver, t.Name)
@@ -157,7 +165,7 @@ func (a *leaseAssigner) decide(r state.Reader) []core.Lease {
 			why := state.WhyClosed(r, name)
 			targets[id].nodes = append(targets[id].nodes, candidate{
 				node: name, open: why == "", away: why == string(core.NodeUnreachable) || why == string(core.NodeDown),
-				healthy: t.Healthy,
+				healthy: t.Healthy, backend: t.Backend,
 			})
 		}
 	}
@@ -180,9 +188,21 @@ func (a *leaseAssigner) next(r state.Reader, id string, t *candidates) (core.Lea
 	lease, exists := state.Leases.Get(r, id)
 	if !exists {
 		lease = core.Lease{Format: core.Format, Kind: string(t.kind), Driver: t.driver, Target: t.name}
+		lease.Paused = isRestoring(r)
 	}
+	before := lease
+
+	t.keepReaching(r, &lease)
+	lease = a.chooseHolder(lease, t, exists)
+	t.noteHolder(&lease)
+	return lease, !exists || lease != before
+}
+
+// chooseHolder returns the lease with its next holder.
+func (a *leaseAssigner) chooseHolder(lease core.Lease, t *candidates, exists bool) core.Lease {
+	id := lease.ID()
 	if lease.Node != "" && a.canKeep(&lease, id, t) {
-		return lease, false
+		return lease
 	}
 	free := lease.Epoch == 0 || a.isFenced(&lease, id)
 	best := t.findBest(lease.Node)
@@ -193,14 +213,14 @@ func (a *leaseAssigner) next(r state.Reader, id string, t *candidates) (core.Lea
 		lease.Node = "" // another node gets it when the holder cannot act any more
 	case !exists:
 	default:
-		return lease, false
+		return lease
 	}
 	lease.Epoch++
 	if !exists && lease.Node == "" {
 		lease.Epoch = 0 // it never had a holder
 	}
 	lease.Since = a.Now().UTC().Round(0)
-	return lease, true
+	return lease
 }
 
 // canKeep reports whether the holder keeps its lease.

@@ -29,8 +29,8 @@ type Liveness interface {
 func Loop(liveness Liveness) loop.Loop {
 	return loop.Loop{
 		Name:           "nodes",
-		Watches:        []core.Kind{core.KindInstance},
-		Writes:         []core.Kind{core.KindNodeStatus, core.KindLease, core.KindInstance},
+		Watches:        []core.Kind{core.KindInstance, core.KindRecovery},
+		Writes:         []core.Kind{core.KindNodeStatus, core.KindLease, core.KindInstance, core.KindFinding},
 		DuringRecovery: true, // a shared target reports its instances only through the holder of its lease
 		Every:          lookEvery,
 		Retry:          retry.Backoff{First: lookEvery, Most: lookEvery},
@@ -50,9 +50,10 @@ type watcher struct {
 	listening bool // for heartbeats
 }
 
-// Concerns finds instances that were created while the lease of their target moved.
+// Concerns finds instances that were created while the lease of their target moved, or that a restore has brought
+// back with an earlier holder.
 func (w *watcher) Concerns(view *state.View, change state.Change) bool {
-	return hasOtherHolder(view, change.ID)
+	return change.Kind == core.KindRecovery || hasOtherHolder(view, change.ID)
 }
 
 // Round writes the states and leases that have changed.

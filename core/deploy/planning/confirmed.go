@@ -23,3 +23,13 @@ func Confirmations(r state.Reader, route *core.Route) (have []string, lack map[s
 	}
 	return have, lack
 }
+
+// FindUncontrolled names a shared target of a route that cannot be controlled, and may still forward; empty: none.
+func FindUncontrolled(r state.Reader, spec *core.RouteSpec) string {
+	for _, t := range trafficTargets(r) {
+		if t.Shared && t.GiveUp != "" && spec.IsCarriedBy(t.Driver, t.Name) {
+			return t.Driver + "/" + t.Name
+		}
+	}
+	return ""
+}

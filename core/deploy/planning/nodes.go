@@ -1,13 +1,11 @@
 package planning
 
 import (
-	"maps"
-	"slices"
-
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/place"
 	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/targets"
 )
 
 // What every step of every service needs to know about all nodes. The values are shared, and must not be changed.
@@ -72,34 +70,44 @@ func trafficTargets(r state.Reader) []rollout.Target { return derivedTraffic.Of(
 
 func readTrafficTargets(r state.Reader) []rollout.Target {
 	var out []rollout.Target
-	orphaned := map[string]rollout.Target{} // shared targets whose lease no node holds now
 	for name, node := range state.Nodes.All(r) {
 		if state.IsRemoved(r, name) {
 			continue
 		}
 		status, _ := state.NodeStatuses.Get(r, name)
 		for _, t := range node.Targets {
-			if t.Kind != core.DriverTraffic {
+			isShared := t.Scope == core.ScopeCluster || state.Leases.Seq(r, t.ID()) != 0
+			if t.Kind != core.DriverTraffic || isShared {
 				continue
 			}
+
 			target := rollout.Target{Node: name, Driver: t.Driver, Name: t.Name, Healthy: t.Healthy, Reason: t.Reason}
-			if status.State == core.NodeUnreachable || status.State == core.NodeDown {
+			switch {
+			case status.State == core.NodeUnreachable || status.State == core.NodeDown:
 				target.Healthy, target.Reason = false, "the node is "+status.Text()
-			}
-			if t.Scope == core.ScopeCluster {
-				id := core.LeaseID(core.DriverTraffic, t.Driver, t.Name)
-				if lease, _ := state.Leases.Get(r, id); lease.Node != name {
-					if lease.Node == "" {
-						orphaned[id] = rollout.Target{Driver: t.Driver, Name: t.Name, Reason: "no node has its lease yet"}
-					}
-					continue
-				}
+			case t.GivenUp:
+				target.GivenUp = true
+			case !t.Healthy && node.Shutdown == nil:
+				target.GiveUp = targets.GiveUpCommand(t.ID(), name)
 			}
 			out = append(out, target)
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(orphaned)) {
-		out = append(out, orphaned[id])
+
+	for id, lease := range state.Leases.All(r) {
+		if lease.Kind != string(core.DriverTraffic) || len(targets.On(r, id)) == 0 {
+			continue
+		}
+
+		why := targets.WhyUncontrolled(r, &lease)
+		target := rollout.Target{
+			Node: lease.Node, Driver: lease.Driver, Name: lease.Target, Healthy: why == "", Reason: why, Shared: true,
+			GivenUp: why != "" && lease.GivenUp,
+		}
+		if why != "" && !lease.GivenUp {
+			target.GiveUp = targets.GiveUpCommand(id, "")
+		}
+		out = append(out, target)
 	}
 	return out
 }
@@ -121,6 +129,9 @@ func readComputeTargets(r state.Reader) []place.Target {
 			}
 			if t.Scope == core.ScopeCluster && !holds(r, name, &t) {
 				continue
+			}
+			if targets.IsPaused(r, t.Driver, t.Name) {
+				t.Healthy, t.Reason = false, targets.PausedReason
 			}
 			out = append(out, place.Target{
 				Key:     place.Key{Node: name, Driver: t.Driver, Name: t.Name},

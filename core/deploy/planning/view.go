@@ -7,6 +7,7 @@ import (
 	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/scale"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/targets"
 )
 
 // View reads the input of the planner for a service; false if the service does not exist. seq is the sequence number of
@@ -71,6 +72,7 @@ func ViewWith(
 	v.Shutdown = readShutdown(r, &v)
 	v.Targets, v.Nodes, v.Shared = trafficTargets(r), nodesOf(r), state.SharedTargets(r)
 	keepDrainedNodeOpen(r, &v)
+	v.Paused = targets.WhyPaused(r, name)
 	v.Floor, v.KeepRoutesUntil = readRestoreLimits(r, &v)
 	return v, true
 }

@@ -47,6 +47,8 @@ type Config struct {
 	Host       Host
 	// Leases limits how long this node may act on targets of cluster scope.
 	Leases Leases
+	// NotePaused records outside of the store whether a shared target of this node is paused; nil: nowhere.
+	NotePaused func(paused bool) error
 	// Current waits until State's view has everything that was committed before the call. The agent calls it before it
 	// destroys objects that the store does not have.
 	Current func(ctx context.Context) error
@@ -155,6 +157,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	defer a.group.Wait()
 	defer cancel() // before the wait
 	a.group.Go(func() { a.reporter.Run(ctx) })
+	a.group.Go(func() { a.observeShared(ctx) })
 
 	if err := a.awaitApproval(ctx, watch); err != nil {
 		return err

@@ -187,7 +187,7 @@ func (c *computeTarget) orphans(view *state.View, listed []sdk.Instance) []sdk.I
 			return true
 		}
 		_, known := state.Instances.Get(view, inst.ID)
-		return known
+		return known || c.isUnknown(inst.ID) // two restores of one snapshot have the same generation
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/targets"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -34,15 +35,25 @@ func (a *Agent) isShared(kind core.DriverKind, key targetKey) bool {
 	return false
 }
 
-// leaseUntil returns the time until which this node may act on a shared target. Both the store and the latest answer of
-// the leader must say that it holds the lease.
+// leaseUntil returns the time until which this node may act on a shared target.
 func (a *Agent) leaseUntil(kind core.DriverKind, key targetKey) time.Time {
-	id := core.LeaseID(kind, key.driver, key.name)
-	lease, ok := state.Leases.Get(a.view(), id)
-	if !ok || lease.Node != a.cfg.Node {
+	lease, _ := state.Leases.Get(a.view(), core.LeaseID(kind, key.driver, key.name))
+	if lease.Paused {
 		return time.Time{}
 	}
-	return a.cfg.Leases.Until(id, lease.Epoch)
+	return a.heldUntil(&lease)
+}
+
+// heldUntil returns the time until which this node holds a lease. Both the store and the latest answer of the leader
+// must say so. The leader learns late that a node has started with another backend, so the node checks that, too.
+func (a *Agent) heldUntil(lease *core.Lease) time.Time {
+	if lease.Node != a.cfg.Node {
+		return time.Time{}
+	}
+	if own, _ := targets.Find(a.cfg.Host.Targets(), lease.ID()); !targets.Reaches(lease, a.cfg.Node, own.Backend) {
+		return time.Time{}
+	}
+	return a.cfg.Leases.Until(lease.ID(), lease.Epoch)
 }
 
 // runWhileLeased calls manage each time this node gets the lease of a shared target, until ctx ends. The context of

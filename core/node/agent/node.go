@@ -40,6 +40,7 @@ func (a *Agent) publishNode(targets []core.Target) {
 	write := func(tx *state.Tx) {
 		stored, _ := state.Nodes.Get(tx, node.Name)
 		node.Away = stored.Away // core/node/volumes/fence writes it
+		keepGivenUp(stored.Targets, node.Targets)
 		if string(jsonOf(stored)) != string(jsonOf(node)) {
 			state.Nodes.Put(tx, node.Name, node)
 		}
@@ -60,6 +61,16 @@ func keepReasons(stored, targets []core.Target) []core.Target {
 		}
 	}
 	return targets
+}
+
+// keepGivenUp marks the targets that an operator has given up, until they are healthy again.
+func keepGivenUp(stored, current []core.Target) {
+	for i := range current {
+		t := &current[i]
+		t.GivenUp = !t.Healthy && slices.ContainsFunc(stored, func(old core.Target) bool {
+			return old.GivenUp && old.ID() == t.ID()
+		})
+	}
 }
 
 // publishDrivers writes the descriptions of this node's drivers to the store, and deletes those of removed drivers.

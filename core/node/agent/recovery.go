@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -12,6 +13,7 @@ import (
 	"github.com/instarhq/instar/core/platform/cause"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/findings"
+	"github.com/instarhq/instar/core/state/targets"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
@@ -30,10 +32,10 @@ func (a *Agent) awaitApproval(ctx context.Context, watch *state.Watch) error {
 			return nil
 		}
 		if again {
-			targets := a.cfg.Host.Targets()
+			own := a.cfg.Host.Targets()
 			a.publishDrivers()
-			a.publishNode(targets)
-			for _, t := range targets {
+			a.publishNode(own)
+			for _, t := range own {
 				if t.Kind == core.DriverCompute && t.Scope == core.ScopeNode {
 					a.reportTarget(ctx, view, findings.Target{Node: a.cfg.Node, Driver: t.Driver, Name: t.Name})
 				}
@@ -61,12 +63,19 @@ func (a *Agent) reportTarget(ctx context.Context, view *state.View, at findings.
 	listed, err := a.listInstances(ctx, at)
 	if err != nil {
 		a.log.Warn("cannot list the instances, retrying", "driver", at.Driver, "target", at.Name, "error", err)
+		if id := core.FindingID(at.Node, at.Driver, at.Name, ""); state.Findings.Seq(view, id) != 0 {
+			a.retract(core.KindFinding, id, func(tx *state.Tx) { state.Findings.Delete(tx, id) }) // the last list is old
+		}
 		return
 	}
-	seen := make([]findings.Listed, 0, len(listed))
+	// Checks that get no answer must not use up the time of the others.
+	seen := make([]findings.Listed, len(listed))
+	var probing sync.WaitGroup
 	for i := range listed {
-		seen = append(seen, a.describeListed(ctx, view, &listed[i], version))
+		probing.Go(func() { seen[i] = a.describeListed(ctx, view, &listed[i], version) })
 	}
+	probing.Wait()
+
 	findings := findings.Classify(view, a.cfg.Cluster, at, seen)
 	findings = append(findings, core.Finding{
 		Format: core.Format, Node: at.Node, Driver: at.Driver, Target: at.Name, Class: core.ClassListed,
@@ -89,11 +98,15 @@ func (a *Agent) describeListed(
 ) findings.Listed {
 	l := findings.Listed{
 		ID: inst.ID, Cluster: inst.Cluster, Service: inst.Service, Revision: core.Digest(inst.RevisionDigest),
-		Generation: inst.Generation, Running: inst.State == sdk.StateRunning,
+		Generation: inst.Generation, Running: isAlive(inst),
 		Fingerprint: inst.Fingerprint, Addresses: inst.Addresses, Hollow: inst.Fingerprint == sdk.FingerprintLost,
 	}
 	if !l.Running {
 		l.Ended = exitMessage(inst.Exit)
+		return l
+	}
+	if inst.State == sdk.StateCreating {
+		l.Unhealthy = "it is still being created"
 		return l
 	}
 	if s, ok := state.InstanceStatuses.Get(view, inst.ID); ok && !l.Hollow &&
@@ -128,13 +141,16 @@ func probeOnce(ctx context.Context, spec *core.Spec, addresses map[string]string
 }
 
 // reportFindings writes the changed findings of a target, and deletes the obsolete ones.
-func (a *Agent) reportFindings(view *state.View, at findings.Target, findings []core.Finding) {
+func (a *Agent) reportFindings(view *state.View, at findings.Target, found []core.Finding) {
 	have := map[string]bool{}
-	for _, f := range findings {
+	for _, f := range found {
 		id := core.FindingID(f.Node, f.Driver, f.Target, f.Instance)
 		have[id] = true
 		old, known := state.Findings.Get(view, id)
 		f.Found, f.Detail = old.Found, cause.Keep(old.Detail, f.Detail)
+		if f.Unhealthy != "" {
+			f.Unhealthy = cause.Keep(old.Unhealthy, f.Unhealthy)
+		}
 		if known && string(jsonOf(old)) == string(jsonOf(f)) {
 			continue
 		}
@@ -142,7 +158,7 @@ func (a *Agent) reportFindings(view *state.View, at findings.Target, findings []
 		a.reporter.Report(report.Observation{
 			Kind: core.KindFinding, ID: id, Size: len(jsonOf(f)),
 			Write: func(tx *state.Tx) {
-				if state.IsFrozen(tx) {
+				if isOnlyObserved(tx, at) && findings.MayReport(tx, &f) {
 					state.Findings.Put(tx, id, f)
 				}
 			},
@@ -162,7 +178,8 @@ func (a *Agent) destroyUnknownInstances(ctx context.Context) {
 	r := state.CurrentRecovery(view)
 	all := r.DestroyUnknown && !r.Moved.IsZero()
 	for id, f := range state.Findings.By(view, state.ByNode, a.cfg.Node) {
-		if f.Class != core.ClassUnknown || !all && !f.Destroy || !a.claimFinding(id) {
+		mustEnd := f.Class == core.ClassUnknown && (all || f.Destroy)
+		if !mustEnd || targets.IsPaused(view, f.Driver, f.Target) || !a.claimFinding(id) {
 			continue
 		}
 		a.group.Go(func() {
@@ -174,8 +191,8 @@ func (a *Agent) destroyUnknownInstances(ctx context.Context) {
 
 func (a *Agent) destroyUnknown(ctx context.Context, id string, f *core.Finding) {
 	pause := retry.Backoff{First: time.Second, Most: 30 * time.Second}
-	for {
-		driver, err := a.cfg.Host.Compute(f.Driver, f.Target)
+	for state.Findings.Seq(a.view(), id) != 0 { // it moves with the lease of a shared target
+		driver, err := a.ensureComputeTarget(ctx, targetKey{f.Driver, f.Target}).driver()
 		if err == nil {
 			a.log.Warn("destroying an instance that the restored state does not know", "instance", f.Instance,
 				"service", f.Service)
@@ -185,7 +202,7 @@ func (a *Agent) destroyUnknown(ctx context.Context, id string, f *core.Finding) 
 			a.retract(core.KindFinding, id, func(tx *state.Tx) { state.Findings.Delete(tx, id) })
 			return
 		}
-		if !errors.Is(err, context.Canceled) {
+		if !errors.Is(err, context.Canceled) && !errors.Is(err, errNotHolder) {
 			a.log.Warn("cannot destroy it, retrying", "instance", f.Instance, "error", err)
 		}
 		if !waitToRetry(ctx, &pause, err) {

@@ -6,6 +6,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/node/agent/report"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/findings"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -15,9 +16,6 @@ import (
 func (c *computeTarget) reportUnknown(before *state.View, listed map[string]sdk.Instance) {
 	a := c.agent
 	view := a.view()
-	if c.shared {
-		return
-	}
 	for _, inst := range listed {
 		id := core.FindingID(a.cfg.Node, c.key.driver, c.key.name, inst.ID)
 		isKnown := state.Instances.Seq(before, inst.ID) != 0 || state.Instances.Seq(view, inst.ID) != 0
@@ -33,7 +31,8 @@ func (c *computeTarget) reportUnknown(before *state.View, listed map[string]sdk.
 			Class: core.ClassUnknown, Detail: "it was found after the approval of the recovery", Found: time.Now().UTC(),
 		}
 		a.reporter.Report(report.Observation{Kind: core.KindFinding, ID: id, Size: len(jsonOf(f)), Write: func(tx *state.Tx) {
-			if old, _ := state.Findings.Get(tx, id); old.Class != core.ClassUnknown && !state.IsFrozen(tx) {
+			old, _ := state.Findings.Get(tx, id)
+			if old.Class != core.ClassUnknown && !state.IsFrozen(tx) && findings.MayReport(tx, &f) {
 				state.Findings.Put(tx, id, f)
 			}
 		}})

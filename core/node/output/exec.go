@@ -10,6 +10,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/driverhost"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/targets"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -66,6 +67,9 @@ func (s *Source) awaitRun(ctx context.Context, id string, is func(*core.TaskRun)
 func (s *Source) execHere(
 	ctx context.Context, inst *core.Instance, run *core.TaskRun, in <-chan core.ExecInput, out func(core.ExecOutput) error,
 ) error {
+	if err := targets.CheckNotPaused(s.State.View(), inst); err != nil {
+		return err
+	}
 	driver, err := s.Host.Compute(inst.Driver, inst.Target)
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"github.com/instarhq/instar/core/platform/driverhost"
 	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/targets"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -28,6 +29,9 @@ func (s *Source) Attach(
 	}
 	if inst.Node != s.Node && s.Mesh != nil {
 		return s.attachRemote(ctx, &inst, in, out)
+	}
+	if err := targets.CheckNotPaused(s.State.View(), &inst); err != nil {
+		return err
 	}
 	driver, err := s.Host.Compute(inst.Driver, inst.Target)
 	if err != nil {

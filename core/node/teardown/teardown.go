@@ -29,7 +29,8 @@ type Torn struct {
 	Instances int
 	Routes    int
 	Targets   int
-	Shared    int // targets whose instances and routes were kept
+	Shared    int  // targets whose instances and routes were kept
+	Paused    bool // they were kept because they may belong to the original of this restored cluster
 }
 
 // Run ends all instances and routes of a data directory's drivers, and then the drivers. It uses only the drivers, so
@@ -62,6 +63,9 @@ func (t *teardown) run(ctx context.Context, dataDir string, logger hclog.Logger)
 	}
 	if err != nil {
 		return Torn{}, err
+	}
+	if dir.HasPaused() {
+		t.keepsShared, t.torn.Paused = true, true
 	}
 	config := dir.Host(record)
 	config.Logger = logger

@@ -11,6 +11,7 @@ import (
 	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/targets"
 )
 
 const addVoters = "bring unreachable voters back, or add voters until there are 3 or 5"
@@ -43,7 +44,8 @@ func Check(f *Facts) (out []core.Risk) {
 	for _, m := range status.Members {
 		node := m.Member.Name
 		l := &loss{Facts: f, node: node, endsQuorum: m.Reachable && m.Voter && status.Tolerates <= 0}
-		found := slices.Concat(l.ofQuorum(&m), ofTraffic(v, status, node), l.ofServices(), ofArtifacts(v, status, node))
+		found := slices.Concat(l.ofQuorum(&m), ofTraffic(v, status, node), l.ofServices(), l.ofTargets(),
+			ofArtifacts(v, status, node))
 		switch {
 		case len(found) > 0:
 		case status.Leader == "":
@@ -62,7 +64,7 @@ func Check(f *Facts) (out []core.Risk) {
 	for i := range status.Addresses {
 		out = append(out, ofAddress(&status.Addresses[i])...)
 	}
-	return slices.Concat(out, f.ofComparisons(), f.ofBackups())
+	return slices.Concat(out, targets.Risks(v), f.ofComparisons(), f.ofBackups())
 }
 
 // CheckStandalone is Check for a node that is no member of a cluster. That it is alone is a choice of its operator, so
@@ -82,7 +84,7 @@ func CheckStandalone(v *state.View, node string, now time.Time) []core.Risk {
 	for _, address := range state.StandaloneAddresses(v) {
 		out = append(out, ofAddress(&address)...)
 	}
-	return append(out, f.ofBackups()...)
+	return slices.Concat(out, targets.Risks(v), f.ofBackups())
 }
 
 func finding(severity core.Severity, hint, format string, args ...any) []core.Risk {

@@ -10,6 +10,7 @@ import (
 	"github.com/instarhq/instar/core/observe/hosts"
 	"github.com/instarhq/instar/core/server/route"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/targets"
 )
 
 // List has all problems at one moment.
@@ -74,6 +75,7 @@ func (f *Finder) inState(v *state.View) []core.Risk {
 	now := f.Now()
 	return slices.Concat(
 		recoveryRisks(v, f.LostSecrets(v)),
+		targets.Risks(v),
 		replicaRisks(v),
 		serviceRisks(v),
 		healthRisks(v, f.Steady()),

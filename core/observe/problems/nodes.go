@@ -9,6 +9,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/observe/hosts"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/targets"
 )
 
 // minAvailablePercent is the share of a machine's memory below which the kernel will soon kill processes.
@@ -74,6 +75,9 @@ func driverRisks(node *core.Node) (out []core.Risk) {
 			"%s %s %q on %s: %s", t.Kind, t.Driver, t.Name, node.Name, t.Reason)
 		if !t.Healthy {
 			r.Next = "retries, and uses the target again when it works"
+		}
+		if mayForward := t.CarriesRoutes() && !t.Healthy && !t.GivenUp; mayForward && t.Scope != core.ScopeCluster {
+			r.Hint += ". Rollouts wait for it; if it forwards nothing: " + targets.GiveUpCommand(t.ID(), node.Name)
 		}
 		out = append(out, about(fmt.Sprintf("%s/%s/%s", t.Kind, t.Driver, t.Name), r))
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/instarhq/instar/core/observe/hosts"
 	"github.com/instarhq/instar/core/platform/clock"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/targets"
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
@@ -57,6 +58,9 @@ func (f *Finder) BlockedBy(v *state.View) string {
 // WaitsFor returns what a service waits for to have its desired instances; empty: nothing, or not known.
 func (f *Finder) WaitsFor(v *state.View, svc *core.Service) string {
 	if why := f.BlockedBy(v); why != "" {
+		return why
+	}
+	if why := targets.WhyPaused(v, svc.Name); why != "" {
 		return why
 	}
 	if held, is := state.HeldBy(v, svc); is && held.Instance != "" {

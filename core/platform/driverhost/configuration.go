@@ -2,6 +2,7 @@ package driverhost
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -77,6 +78,24 @@ func hasDefault(a *core.Attribute, value json.RawMessage) bool {
 		return false
 	}
 	return given == nil || json.Unmarshal(a.Default, &fallback) == nil && reflect.DeepEqual(given, fallback)
+}
+
+// digestSettings returns a short digest of a configuration. It leaves out sensitive attributes, and those with their
+// default, which depends on the version of the driver.
+func digestSettings(schema []core.Attribute, config json.RawMessage) string {
+	var values map[string]json.RawMessage
+	_ = json.Unmarshal(config, &values) // it may be empty
+
+	set := map[string]json.RawMessage{}
+	for i := range schema {
+		a := &schema[i]
+		if value, has := values[a.Name]; has && !a.Sensitive && !hasDefault(a, value) {
+			set[a.Name] = value
+		}
+	}
+
+	text, _ := json.Marshal(set) // its values were parsed
+	return fmt.Sprintf("%.6x", sha256.Sum256(text))
 }
 
 // send configures a process. Every configuration takes this way.

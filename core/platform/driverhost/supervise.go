@@ -237,6 +237,12 @@ func (t *target) refreshAny(s *session) {
 			Locks: health.Attributes[sdk.UnsupportedLocks], Projects: health.Attributes[sdk.UnsupportedProjects],
 		}
 		st.Unmounted = health.Attributes[sdk.Unmounted]
+		if health.Healthy && st.Scope == core.ScopeCluster {
+			st.Backend = core.Backend{
+				Identity: health.Attributes[sdk.Identity], Former: health.Attributes[sdk.FormerIdentity],
+				Settings: digestSettings(s.public.Target, t.config),
+			}
+		}
 	})
 }
 

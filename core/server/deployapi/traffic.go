@@ -6,6 +6,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/server/route"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/targets"
 )
 
 // Traffic has the operations on the routes that lead requests to services.
@@ -63,7 +64,9 @@ func (h Traffic) show(ctx context.Context, in *showRouteInput) (core.RouteView, 
 func routeView(v *state.View, r core.Route) core.RouteView {
 	out := core.RouteView{Route: r}
 	for _, status := range state.RouteStatuses.By(v, state.ByParent, r.Name) {
-		out.Statuses = append(out.Statuses, status)
+		if targets.Counts(v, &status) { // clients wait for each one
+			out.Statuses = append(out.Statuses, status)
+		}
 	}
 	return out
 }

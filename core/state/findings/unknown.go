@@ -3,16 +3,20 @@ package findings
 import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/targets"
 )
 
 // StopUnknownCommand is the command that stops unknown instances, before or after the approval.
 const StopUnknownCommand = "instar recovery approve -destroy-unknown"
 
 // IsUnknownRunning reports whether a finding is that of a running instance that the state does not have, on a node of
-// the cluster.
+// the cluster or at a shared target.
 func IsUnknownRunning(r state.Reader, f *core.Finding) bool {
 	if f.Class != core.ClassUnknown || f.Ended {
 		return false
+	}
+	if _, shared := targets.ComputeLease(r, f.Driver, f.Target); shared {
+		return true
 	}
 	member, _ := state.Members.Get(r, f.Node)
 	return member.State != core.MemberRemoved && state.Nodes.Seq(r, f.Node) != 0

@@ -23,6 +23,7 @@ import (
 //	plugins/             providers, shared by all instances
 //	pinning/             providers for Resolve, see get
 //	instances/ID/        see the names in job.go
+//	identity             names this directory for the lease
 //	key                  encrypts the states, unless there is a key_file or a backend
 const format = 1
 
@@ -30,6 +31,7 @@ const format = 1
 type target struct {
 	*shell.Session[*target]
 	log     hclog.Logger
+	local   string     // identifies the state directory
 	fetch   sync.Mutex // terraform's cache of providers has one writer
 	backend sync.Mutex // held while the backend is read
 
@@ -54,6 +56,11 @@ func openTarget(s *shell.Session[*target], req sdk.ConfigureRequest, config targ
 	if err := t.configure(req, config); err != nil {
 		return nil, err
 	}
+	local, err := identifyLocal(t.StateDir, req.Node)
+	if err != nil {
+		return nil, err
+	}
+	t.local = local
 	if err := t.load(); err != nil {
 		return nil, err
 	}
@@ -109,7 +116,7 @@ func (t *target) job(i *instance, destroy bool) (job, error) {
 		Dir: i.dir, Destroy: destroy, Binary: binary, Env: t.config.Env,
 		Plugins: filepath.Join(t.StateDir, "plugins"), Backend: t.config.Backend,
 	}
-	if _, missing := os.Stat(filepath.Join(i.dir, workDir, recordResource+".tf.json")); missing != nil {
+	if i.hasLocalState() {
 		j.Key, j.Backend = t.key, nil
 	}
 	return j, err
@@ -165,10 +172,12 @@ func (t *target) health(context.Context) sdk.Health {
 		t.retryBackend()
 		return sdk.Health{Reason: t.backendDown.Error()}
 	}
+	identity, former := t.identity()
 	const unlimited = "only the module can enforce limits; it gets them in var.instar.resources"
 	// A module may create its instances anywhere, so they do not reach this node's listeners.
 	return sdk.Health{Healthy: true, Attributes: map[string]string{
 		"binary": binary, sdk.NodeAddress: sdk.NoNodeAddress, sdk.UnlimitedCPU: unlimited, sdk.UnlimitedMemory: unlimited,
+		sdk.Identity: identity, sdk.FormerIdentity: former,
 	}}
 }
 

@@ -1,4 +1,4 @@
-// Package ec2test is a stand-in for EC2, and for the parts of S3 and CloudWatch that the driver uses. It follows the
+// Package ec2test is a stand-in for EC2, and for the parts of S3, STS and CloudWatch in use. It follows the
 // API reference and the developer guide of EC2: throttling, pages, eventual consistency, zonal client tokens, spot
 // notices and error codes. It does not check signatures.
 //
@@ -115,11 +115,12 @@ type response struct {
 	Types        []instanceType `xml:"instanceTypeSet>item"`
 	Volumes      []volume       `xml:"volumeSet>item"`
 	Notices      []notice       `xml:"spotInstanceRequestSet>item"`
+	Account      string         `xml:"GetCallerIdentityResult>Account,omitempty"`
 	Output       string         `xml:"output,omitempty"`
 	NextToken    string         `xml:"nextToken,omitempty"`
 }
 
-// ServeHTTP answers requests for all three services.
+// ServeHTTP answers requests for all its services.
 func (c *Cloud) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	err := r.ParseForm()
 	c.mu.Lock()
@@ -159,6 +160,7 @@ func (c *Cloud) act(q query, out *response) *failure {
 		"DescribeLaunchTemplateVersions": c.describeTemplates, "DescribeSubnets": c.describeSubnets,
 		"DescribeInstanceTypes": c.describeTypes,
 		"DescribeVolumes":       c.describeVolumes, "AttachVolume": c.attachVolume,
+		"GetCallerIdentity": getCallerIdentity,
 	}[name]
 	c.calls[name]++
 	switch {
@@ -171,6 +173,11 @@ func (c *Cloud) act(q query, out *response) *failure {
 			"You are not authorized to perform this operation. Encoded authorization failure message: x%d", c.calls[name])
 	}
 	return action(q, out)
+}
+
+func getCallerIdentity(_ query, out *response) *failure {
+	out.Account = "123456789012"
+	return nil
 }
 
 func (c *Cloud) isNth(action string, n int) bool { return n > 0 && c.calls[action]%n == 0 }

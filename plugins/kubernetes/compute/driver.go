@@ -8,6 +8,7 @@ package compute
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -61,16 +62,28 @@ func (*Driver) Describe(context.Context) (sdk.Description, error) {
 	}, nil
 }
 
-// Configure implements sdk.Driver.
-func (d *Driver) Configure(_ context.Context, req sdk.ConfigureRequest) (err error) {
-	t := &target{name: req.Target, cluster: req.Cluster, dir: req.StateDir}
-	if err := sdk.Decode(targetSchema, req.Config, &t.targetConfig); err != nil {
+// CheckTarget implements sdk.TargetChecker.
+func (*Driver) CheckTarget(_ context.Context, config json.RawMessage) error {
+	return new(targetConfig).decode(config)
+}
+
+func (c *targetConfig) decode(config json.RawMessage) error {
+	if err := sdk.Decode(targetSchema, config, c); err != nil {
 		return err
 	}
-	for _, name := range t.PullSecrets {
+	for _, name := range c.PullSecrets {
 		if !kube.IsName(name) {
 			return sdk.InvalidConfig("pull_secrets", "%q is not a valid name of a Secret", name)
 		}
+	}
+	return nil
+}
+
+// Configure implements sdk.Driver.
+func (d *Driver) Configure(_ context.Context, req sdk.ConfigureRequest) (err error) {
+	t := &target{name: req.Target, cluster: req.Cluster, dir: req.StateDir}
+	if err := t.decode(req.Config); err != nil {
+		return err
 	}
 	t.client, err = kube.NewClient(t.Config)
 	if err != nil {
@@ -118,6 +131,9 @@ func (d *Driver) Probe(ctx context.Context, report func(sdk.Health) error) error
 		}
 		if err = t.checkSetup(ctx); err == nil {
 			h.Capacity, err = t.readCapacity(ctx)
+		}
+		if err == nil {
+			h.Attributes[sdk.Identity], err = t.client.Identity(ctx)
 		}
 		h.Healthy = err == nil
 		if err != nil {

@@ -8,6 +8,7 @@ package traffic
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -63,7 +64,7 @@ type Driver struct {
 type target struct {
 	targetConfig
 	name, cluster string // as values of labels
-	server        string
+	client        *kube.Client
 	onRepair      func()
 	records       kube.Resource[corev1.ConfigMap]
 	pods          kube.Resource[corev1.Pod]
@@ -86,18 +87,30 @@ func (*Driver) Describe(context.Context) (sdk.Description, error) {
 	}, nil
 }
 
+// CheckTarget implements sdk.TargetChecker.
+func (*Driver) CheckTarget(_ context.Context, config json.RawMessage) error {
+	return new(targetConfig).decode(config)
+}
+
+func (c *targetConfig) decode(config json.RawMessage) error {
+	if err := sdk.Decode(targetSchema, config, c); err != nil {
+		return err
+	}
+	if wait := c.Propagation.Duration; wait < 0 || wait > maxPropagation {
+		return sdk.InvalidConfig("propagation", "%s is not between 0s and %s", wait, maxPropagation)
+	}
+	if parts := strings.SplitN(c.Gateway, "/", 2); c.Gateway != "" &&
+		(!kube.IsName(parts[0]) || !kube.IsName(parts[len(parts)-1])) {
+		return sdk.InvalidConfig("gateway", "%q is not a valid gateway (examples: edge, infrastructure/edge)", c.Gateway)
+	}
+	return nil
+}
+
 // Configure implements sdk.Driver.
 func (d *Driver) Configure(_ context.Context, req sdk.ConfigureRequest) error {
 	t := &target{name: kube.LabelValue(req.Target), cluster: kube.LabelValue(req.Cluster)}
-	if err := sdk.Decode(targetSchema, req.Config, &t.targetConfig); err != nil {
+	if err := t.decode(req.Config); err != nil {
 		return err
-	}
-	if wait := t.Propagation.Duration; wait < 0 || wait > maxPropagation {
-		return sdk.InvalidConfig("propagation", "%s is not between 0s and %s", wait, maxPropagation)
-	}
-	if parts := strings.SplitN(t.Gateway, "/", 2); t.Gateway != "" &&
-		(!kube.IsName(parts[0]) || !kube.IsName(parts[len(parts)-1])) {
-		return sdk.InvalidConfig("gateway", "%q is not a valid gateway (examples: edge, infrastructure/edge)", t.Gateway)
 	}
 	client, err := kube.NewClient(t.Config)
 	if err != nil {
@@ -106,7 +119,7 @@ func (d *Driver) Configure(_ context.Context, req sdk.ConfigureRequest) error {
 	if err := statedir.RaiseGeneration(req.StateDir, req.Cluster, req.Generation); err != nil {
 		return err
 	}
-	t.server = client.Server
+	t.client = client
 	t.records = kube.Namespaced[corev1.ConfigMap](client, "/api/v1", "configmaps")
 	t.pods = kube.Namespaced[corev1.Pod](client, "/api/v1", "pods")
 	t.services = kube.Namespaced[corev1.Service](client, "/api/v1", "services")
@@ -139,14 +152,17 @@ func (d *Driver) Probe(ctx context.Context, report func(sdk.Health) error) error
 			return sdk.Health{Reason: err.Error()}
 		}
 		h := sdk.Health{Healthy: true, Attributes: map[string]string{
-			"server": t.server, "namespace": t.Namespace,
+			"server": t.client.Server, "namespace": t.Namespace,
 			sdk.UnsupportedCounts: "use a query of a metrics driver, or the traffic driver proxy or haproxy",
 		}}
 		if t.Gateway == "" {
 			h.Attributes[sdk.UnsupportedSplit] = "use a target with a gateway"
 			_, err = t.services.Version(ctx)
 		} else if _, err = t.httpRoutes.Version(ctx); apierrors.IsNotFound(err) {
-			err = fmt.Errorf("the API server %s does not know the kind HTTPRoute: install the Gateway API", t.server)
+			err = fmt.Errorf("the API server %s does not know the kind HTTPRoute: install the Gateway API", t.client.Server)
+		}
+		if err == nil {
+			h.Attributes[sdk.Identity], err = t.identity(ctx)
 		}
 		if err != nil {
 			h.Healthy, h.Reason = false, err.Error()
@@ -156,6 +172,15 @@ func (d *Driver) Probe(ctx context.Context, report func(sdk.Health) error) error
 		}
 		return h
 	}, report)
+}
+
+// identity returns the value of sdk.Identity. Another gateway is another balancer.
+func (t *target) identity(ctx context.Context) (string, error) {
+	namespace, err := t.client.Identity(ctx)
+	if namespace == "" || t.Gateway == "" {
+		return namespace, err
+	}
+	return "gateway " + strings.TrimPrefix(t.Gateway, t.Namespace+"/") + " for " + namespace, nil
 }
 
 // update lets edit change the record of a route, and makes the objects match the record.

@@ -32,7 +32,7 @@ func Approve(
 			if err := checkApprovable(tx, opts); err != nil {
 				return err
 			}
-			more = applyFindings(tx, now())
+			more = applyFindings(tx, approvedNow(tx), now())
 			return nil
 		})
 		if err != nil && !isAnswered(s, meta, err) {
@@ -46,10 +46,11 @@ func Approve(
 		if err := checkApprovable(tx, opts); err != nil {
 			return err
 		}
-		if applyFindings(tx, now()) {
+		if applyFindings(tx, approvedNow(tx), now()) {
 			return core.Errorf(core.CodeUnavailable, "what runs has changed while the recovery was approved").
 				WithHint("approve again")
 		}
+		pauseUnlisted(tx)
 		abortTaskRollouts(tx)
 		stopUnknown(tx, mustStopFirst)
 		failVolumeJobs(tx, now().UTC().Round(0))
@@ -84,19 +85,23 @@ func checkApprovable(r state.Reader, opts core.ApproveRequest) error {
 	if silent := Unreported(r); len(silent) > 0 {
 		e := core.Errorf(core.CodeUnavailable, "%s has not reported its instances yet: %s",
 			english.Count(len(silent), "target"), silent[0]).
-			WithHint("wait for it, or approve with -missing: what the state has there is then replaced elsewhere")
+			WithHint("wait for it, or approve with -missing: what the state has there is then replaced elsewhere. " +
+				"A shared target is paused instead")
 		e.RetryAfter = 2 * time.Second
 		return e
 	}
 	return nil
 }
 
-// applyFindings changes the state so that it matches the findings. It stops when the transaction is large, and reports
-// whether it must be called again in another one.
-func applyFindings(tx *state.Tx, now time.Time) (more bool) {
+// applyFindings changes the state so that it matches the findings of some targets. It stops when the transaction is
+// large, and reports whether it must be called again in another one.
+func applyFindings(tx *state.Tx, selects selection, now time.Time) (more bool) {
 	now = now.UTC().Round(0)
 	adopted := map[string]core.Finding{}
 	for _, f := range state.Findings.All(tx) {
+		if !selects(f.Driver, f.Target) {
+			continue
+		}
 		switch f.Class {
 		case core.ClassAdopt:
 			adopted[f.Instance] = f
@@ -114,7 +119,7 @@ func applyFindings(tx *state.Tx, now time.Time) (more bool) {
 			return true
 		}
 		status, _ := state.InstanceStatuses.Get(tx, id)
-		if status.Phase.Over() {
+		if status.Phase.Over() || !selects(inst.Driver, inst.Target) {
 			continue
 		}
 		if f, ok := adopted[id]; ok {

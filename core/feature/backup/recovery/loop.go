@@ -9,6 +9,7 @@ import (
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/findings"
 	"github.com/instarhq/instar/core/state/loop"
+	"github.com/instarhq/instar/core/state/targets"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
@@ -25,7 +26,7 @@ func Loop() loop.Loop {
 		Name: "recovery",
 		Writes: []core.Kind{
 			core.KindRecovery, core.KindFinding, core.KindInstance, core.KindInstanceStatus, core.KindRollout,
-			core.KindVolumeSnapshot, core.KindVolumeRestore, core.KindVolumeMove, core.KindVolumeStatus,
+			core.KindVolumeSnapshot, core.KindVolumeRestore, core.KindVolumeMove, core.KindVolumeStatus, core.KindLease,
 		},
 		DuringRecovery: true,
 		Every:          settleEvery,
@@ -117,6 +118,7 @@ func (c *controller) sweep(ctx context.Context) error {
 		left := false
 		for id, f := range state.Findings.All(tx) {
 			switch {
+			case targets.IsPaused(tx, f.Driver, f.Target):
 			case r.DestroyUnknown && f.Class == core.ClassUnknown:
 				left = true
 			case findings.IsUnknownRunning(tx, &f):
@@ -139,6 +141,10 @@ func (c *controller) sweep(ctx context.Context) error {
 
 // routesLag says which route is not in effect yet with a generation above the floor; empty if all are.
 func routesLag(r state.Reader) string {
+	if id := awaitedTarget(r); id != "" {
+		return "target " + id + " is paused"
+	}
+
 	floor := state.RouteFloor(r)
 	for name, service := range state.Services.All(r) {
 		revision, ok := state.Revisions.Get(r, core.RevisionID(name, service.Active))
@@ -159,22 +165,13 @@ func routesLag(r state.Reader) string {
 	return ""
 }
 
-// laggingTarget names a healthy target that has not applied a route yet; empty if all have.
+// laggingTarget names a target that has not applied a route yet; empty if all have.
 func laggingTarget(r state.Reader, route *core.Route) string {
-	has := map[string]uint64{}
-	for id, s := range state.RouteStatuses.By(r, state.ByParent, route.Name) {
-		has[id] = s.Generation
+	_, lack := planning.Confirmations(r, route)
+	for at := range lack {
+		return at
 	}
-	for name, node := range state.Nodes.All(r) {
-		if s, ok := state.NodeStatuses.Get(r, name); ok && s.State != core.NodeReady {
-			continue
-		}
-		for _, t := range node.Targets {
-			carries := t.Kind == core.DriverTraffic && t.Healthy && route.Spec.IsCarriedBy(t.Driver, t.Name)
-			if carries && has[core.RouteStatusID(route.Name, name, t.Name)] < route.Generation {
-				return name + "/" + t.Name
-			}
-		}
-	}
-	return ""
+
+	// Unknown instances end after the move, and a target that cannot be controlled may still send to them.
+	return planning.FindUncontrolled(r, &route.Spec)
 }

@@ -14,6 +14,11 @@ type approveInput struct {
 	Body core.ApproveRequest
 }
 
+type resumeInput struct {
+	route.WriteInput
+	Body core.ResumeTargetsRequest
+}
+
 // API has the operations on a recovery. All fields are required.
 type API struct {
 	State *state.State
@@ -38,6 +43,13 @@ func (a *API) Routes() []route.Route {
 			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *approveInput) (core.Receipt, error) {
 			return Approve(ctx, a.State, meta, in.Body, a.Now)
+		}),
+		route.Write(route.Operation{
+			ID: "resume-targets", Path: "POST /v1/targets/resume",
+			Summary: "Let a restored cluster change shared targets, because its original is gone",
+			Roles:   route.Admins, Scope: route.WholeCluster, Verb: core.VerbTargetResume,
+		}, func(ctx context.Context, meta core.Meta, in *resumeInput) (core.Receipt, error) {
+			return Resume(ctx, a.State, meta, in.Body.Targets, a.Now())
 		}),
 	}
 }

@@ -1,12 +1,14 @@
 package recovery
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/findings"
+	"github.com/instarhq/instar/core/state/targets"
 )
 
 // Show returns the current recovery with its findings; CodeNotFound if there is none.
@@ -43,7 +45,7 @@ func Show(r state.Reader) (core.RecoveryView, error) {
 
 // Unreported lists the compute targets that have not reported their instances yet. It includes the targets of all
 // active members that are not down, because these may have instances that the state lacks. It also includes each target
-// that has an instance in the state, even if its node is down.
+// that has an instance in the state, even if its node is down. Paused targets are left to their resume.
 func Unreported(r state.Reader) []string {
 	listed, nodes := map[findings.Target]bool{}, map[string]bool{}
 	for _, f := range state.Findings.All(r) {
@@ -76,9 +78,13 @@ func Unreported(r state.Reader) []string {
 	}
 	for id, inst := range state.Instances.All(r) {
 		status, _ := state.InstanceStatuses.Get(r, id)
-		if status.Phase >= core.InstanceRunning && !status.Phase.Over() {
+		_, shared := targets.ComputeLease(r, inst.Driver, inst.Target)
+		if !shared && status.Phase >= core.InstanceRunning && !status.Phase.Over() {
 			add(findings.Target{Node: inst.Node, Driver: inst.Driver, Name: inst.Target})
 		}
+	}
+	for _, lease := range unlisted(r) {
+		silent[lease.Driver+"/"+lease.Target+" on "+cmp.Or(lease.Node, "any node")] = true
 	}
 	out := make([]string, 0, len(silent))
 	for s := range silent {

@@ -192,7 +192,11 @@ func (n *Node) replace(
 		if err != nil {
 			return nil, err
 		}
-		ops = slices.Concat(ops, moved, paused, backups, addresses, copies)
+		leases, err := n.pauseLeases(ctx, snapshot, r.Manifest.ClusterID)
+		if err != nil {
+			return nil, err
+		}
+		ops = slices.Concat(ops, moved, leases, paused, backups, addresses, copies)
 		recovery := core.Recovery{Format: core.Format, Since: time.Now().UTC().Round(0), Rebuild: rebuild}
 		recovery.Tokens, err = cluster.CountRestoredTokens(ctx, snapshot, ops)
 		if err != nil {

@@ -1,0 +1,44 @@
+package targets
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/state"
+)
+
+// Risks returns the problems of shared targets, for the status and for the check of the cluster.
+func Risks(r state.Reader) (out []core.Risk) {
+	for _, v := range Shared(r) {
+		lease, _ := state.Leases.Get(r, v.ID)
+		why := WhyUnreached(r, &lease)
+		if v.Paused && !v.GivenUp {
+			out = append(out, core.Risk{
+				Code: core.ProblemRecovery, Severity: core.SeverityWarning, Subject: v.ID,
+				Message: "target " + v.ID + " is paused since a restore: this cluster changes nothing there",
+				Hint:    "unless this cluster is a trial, make sure that the original is gone, then: " + ResumeCommand,
+			})
+		}
+		isUnreached := why != "" && why != UnheldReason
+		if isUnreached && !v.GivenUp && len(v.Services) > 0 {
+			out = append(out, core.Risk{
+				Code: core.ProblemDriver, Severity: core.SeverityWarning, Subject: v.ID,
+				Message: "target " + v.ID + " cannot be controlled, and may still be serving: " + why,
+				Hint:    "repair it. If it is gone for good: " + GiveUpCommand(v.ID, ""),
+			})
+		}
+
+		for _, node := range slices.Sorted(maps.Keys(v.Others)) {
+			out = append(out, core.Risk{
+				Code: core.ProblemDriver, Severity: core.SeverityWarning, Subject: v.ID + "/" + node,
+				Message: fmt.Sprintf("%s cannot manage target %s: it reaches %s, but the cluster uses %s",
+					node, v.ID, v.Others[node], v.Backend),
+				Hint: fmt.Sprintf("give all nodes the same backend, or remove the block on %s. If that node is right: "+
+					"instar target accept %s -node %[1]s", node, v.ID),
+			})
+		}
+	}
+	return out
+}
