@@ -161,6 +161,9 @@ func CheckRoom(dir string, needs Usage) error {
 	return nil
 }
 
+// CheckInodes is CheckRoom for a caller that has its own reserve of bytes.
+func CheckInodes(dir string) error { return CheckRoom(dir, Usage{Bytes: -maxReservedBytes}) }
+
 func readRoom(dir string) (free, reserve Usage, err error) {
 	var system unix.Statfs_t
 	if err := unix.Statfs(dir, &system); err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/sandbox"
+	"github.com/instarhq/instar/core/platform/volumedir"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
@@ -91,7 +92,7 @@ func CheckRoom(dir string, more int64) error {
 			dir, free>>20, (more+reserve)>>20, reserve>>20).
 			WithHint("name fewer services, or give drills a directory on another disk")
 	}
-	return nil
+	return volumedir.CheckInodes(dir)
 }
 
 // whileRoomLasts returns a context that ends when a disk has only its reserve left. A migration can double the data.
