@@ -99,7 +99,7 @@ func TestBackupTogetherWithTheRest(t *testing.T) {
 	}
 
 	all := loseSite(b)
-	b.MustContain(b.Must(all...), "volume cache/data was excluded")
+	b.FailsSaying(all, "volume cache/data was excluded", "service cache does not serve")
 	wantTree(b, saved)
 	b.Must("service", "scale", "db", "1", "-wait", "-timeout", "2m")
 }

@@ -75,7 +75,10 @@ func TestSiteWithoutAVolumeIsNotGreen(t *testing.T) {
 	initBackups(b, "-exclude", "db/*")
 	b.Must("backup", "create")
 
-	out := b.Must(loseSite(b)...)
+	all := loseSite(b)
+	b.FailsSaying(all, "service db does not serve: volume db/data is not restored")
+	b.Must("service", "scale", "db", "0")
+	out := b.Must(all...)
 	if !regexp.MustCompile(`(?m)^! .*without the data of volume db/data$`).MatchString(out) {
 		t.Error(out)
 	}

@@ -20,6 +20,11 @@ func (c *Client) BackupRepository(ctx context.Context) (core.BackupRepository, e
 	return get[core.BackupRepository](ctx, c, "/v1/backup/repository", nil)
 }
 
+// RestoredServices says whether the services of a restored cluster serve again.
+func (c *Client) RestoredServices(ctx context.Context) (core.RestoredServices, error) {
+	return get[core.RestoredServices](ctx, c, "/v1/backup/restored", nil)
+}
+
 // ResumeBackups lets a restored cluster write to its repository again.
 func (c *Client) ResumeBackups(ctx context.Context, w Write) (core.Receipt, error) {
 	return post[core.Receipt](ctx, c, http.MethodPost, "/v1/backup/resume", w, nil)

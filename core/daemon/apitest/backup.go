@@ -16,6 +16,7 @@ import (
 	"github.com/instarhq/instar/core/feature/backup/repository"
 	"github.com/instarhq/instar/core/feature/backup/restore"
 	"github.com/instarhq/instar/core/feature/backup/snapshot"
+	"github.com/instarhq/instar/core/node/volumes"
 	"github.com/instarhq/instar/core/node/volumes/backups"
 	"github.com/instarhq/instar/core/platform/bucket"
 	"github.com/instarhq/instar/core/state"
@@ -31,7 +32,8 @@ func (f *Fixture) newBackup(t testing.TB, engine *deploy.Engine, signer note.Sig
 	}
 	return backup.Feature{
 		Backups: &repository.Service{
-			State: f.State, Engine: engine, Node: &backups.Worker{State: f.State}, Now: time.Now,
+			State: f.State, Engine: engine, Now: time.Now,
+			Node: &backups.Worker{Node: "n1", State: f.State, Sources: &volumes.Config{}},
 		},
 		Checkpoints: &checkpoint.Commands{State: f.State, Engine: engine, History: f.Store, Now: time.Now},
 		Snapshots: &snapshot.Service{

@@ -128,6 +128,21 @@ func TestNoRoomIsOnRecord(t *testing.T) {
 		if written := len(c.history(core.KindService)); written > 5 {
 			t.Errorf("the service was written %d times", written)
 		}
+
+		constrain := func(to ...core.Constraint) {
+			c.write(func(tx *state.Tx) {
+				rev, _ := state.Revisions.Get(tx, "web/1")
+				rev.Spec.Constraints = to
+				state.Revisions.Put(tx, "web/1", rev)
+			})
+		}
+		constrain(core.Constraint{Attribute: "node.labels.gpu", Operator: core.ConstraintExists})
+		c.after(time.Minute)
+		if svc, _ := state.Services.Get(c.state.View(), "web"); !strings.Contains(svc.Unplaced.Reason, "gpu") {
+			t.Errorf("the cause has changed, but the service has %+v", svc.Unplaced)
+		}
+
+		constrain()
 		capacity(1000)
 		c.after(time.Minute)
 		if svc, _ := state.Services.Get(c.state.View(), "web"); svc.Unplaced != nil {

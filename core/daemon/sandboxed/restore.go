@@ -6,15 +6,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
@@ -44,7 +41,7 @@ func (r *run) restore(ctx context.Context, started <-chan daemon.Internals) erro
 
 	isExplained := false
 	for _, s := range r.plan {
-		if err := r.confirmData(ctx, s, failure); err != nil {
+		if err := cmp.Or(r.confirmData(ctx, s, failure), r.confirmSources(s, failure)); err != nil {
 			s.Outcome, s.Failure, isExplained = core.DrillFailed, &core.Failure{Message: err.Error()}, true
 		}
 	}
@@ -52,7 +49,6 @@ func (r *run) restore(ctx context.Context, started <-chan daemon.Internals) erro
 		return failure
 	}
 
-	r.restoreSources(ctx)
 	return r.confirmSecrets(ctx)
 }
 
@@ -130,64 +126,6 @@ func (r *run) confirmData(ctx context.Context, s *drill.Service, ofClient error)
 
 func (r *run) noteAge(s *drill.Service, part *core.BackupPart) {
 	s.DataAge = max(s.DataAge, core.Duration(max(r.Began.Sub(part.Taken).Round(time.Second), time.Second)))
-}
-
-// restoreSources covers each directory that a service writes to with its copy from the backup, or with an empty one.
-func (r *run) restoreSources(ctx context.Context) {
-	parts, users := map[string]core.BackupPart{}, map[string][]*drill.Service{}
-	for _, s := range r.plan {
-		saved := slices.DeleteFunc(s.Parts(&r.Backup), func(p core.BackupPart) bool { return p.Source == "" })
-		for _, part := range saved {
-			if other, exists := parts[part.Source]; exists && other.Node != part.Node && !isShared(s, part.Source) {
-				s.Skip("several nodes have their own " + part.Source)
-			}
-			parts[part.Source], users[part.Source] = part, append(users[part.Source], s)
-			r.noteAge(s, &part)
-		}
-
-		for _, v := range s.Spec.Volumes {
-			hasIt := func(p core.BackupPart) bool { return core.ContainsSource(p.Source, v.Source) }
-			if filepath.IsAbs(v.Source) && !v.ReadOnly && !slices.ContainsFunc(saved, hasIt) {
-				users[v.Source] = append(users[v.Source], s)
-			}
-		}
-	}
-
-	for _, source := range slices.Sorted(maps.Keys(users)) { // parents first
-		if r.Change == nil && !slices.ContainsFunc(users[source], (*drill.Service).IsOpen) {
-			continue
-		}
-		r.say("restoring " + source)
-		if err := r.restoreSource(ctx, source, parts[source]); err != nil {
-			for _, s := range users[source] {
-				s.Fail(core.Failure{Message: fmt.Sprintf("%s is not restored: %v", source, err)})
-			}
-		}
-	}
-}
-
-func isShared(s *drill.Service, source string) bool {
-	return !slices.ContainsFunc(s.Spec.Volumes, func(v core.VolumeSpec) bool { return v.Source == source && !v.Shared })
-}
-
-func (r *run) restoreSource(ctx context.Context, source string, part core.BackupPart) error {
-	dir, err := os.MkdirTemp(r.Dir, "source-")
-	if err != nil {
-		return err
-	}
-	if part.Snapshot == "" {
-		err = os.Chmod(dir, 0o777) // its owner is not known
-	} else {
-		err = r.repository().Restore(ctx, part.Snapshot, dir, false)
-	}
-	if err != nil {
-		return err
-	}
-
-	if err := os.MkdirAll(source, 0o755); err != nil {
-		return err
-	}
-	return unix.Mount(filepath.Join(dir, filepath.Base(part.Directory)), source, "", unix.MS_BIND, "")
 }
 
 // confirmSecrets gives the daemon the keys of the leader, and finds the services that lack one.

@@ -37,6 +37,9 @@ func (r *run) prepare(ctx context.Context, s *state.State) ([]daemon.Target, err
 	if err := r.plan.Tame(ctx, s, r.users); err != nil {
 		return nil, err
 	}
+	if err := r.prepareSources(ctx, s); err != nil {
+		return nil, err
+	}
 
 	var specs []core.Spec
 	for _, service := range r.plan.Open() {

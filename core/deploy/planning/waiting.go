@@ -22,6 +22,9 @@ func Waiting(view *state.View, service string, now time.Time) string {
 		if spec == nil {
 			continue
 		}
+		if source := state.ReplacedSource(view, service, spec.Volumes...); source != "" {
+			return "the restore of " + source
+		}
 		if _, why := derivedLedger.Of(view).Place(RequestFor(view, service, c, spec), ComputeTargets(view)); why != "" {
 			return why
 		}

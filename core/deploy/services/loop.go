@@ -73,14 +73,14 @@ func (c *controller) Round(_ context.Context, due loop.Due) (time.Duration, erro
 	return 0, nil
 }
 
-// changed marks the services that changes affect. A change of a node may affect all.
+// changed marks the services that changes affect. A change of a node may affect all, and so may a restore's end.
 func (c *controller) changed(changes []state.Change) {
 	view := c.State.View()
 	for _, change := range changes {
 		switch change.Kind {
 		case core.KindInstance:
 			c.places.update(view, change.ID)
-		case core.KindNode, core.KindNodeStatus, core.KindMember, core.KindLease, core.KindRecovery:
+		case core.KindNode, core.KindNodeStatus, core.KindMember, core.KindLease, core.KindRecovery, core.KindBackupJob:
 			c.markAll(change.Seq)
 		case core.KindVolumeSnapshot, core.KindVolumeRestore, core.KindVolumeMove:
 			for _, service := range state.VolumeGroup(view, change.Service) {

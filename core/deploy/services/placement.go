@@ -36,7 +36,7 @@ func (p *placement) begin() {
 // create creates instances, and returns their number.
 func (p *placement) create(tx *state.Tx, view *rollout.View, want rollout.Create) int {
 	spec := view.Specs[want.Revision]
-	if spec == nil {
+	if spec == nil || state.ReplacedSource(tx, view.Service.Name, spec.Volumes...) != "" {
 		return 0
 	}
 	count := want.Count

@@ -138,6 +138,9 @@ func awaitedData(r state.Reader, run *core.TaskRun, spec *core.Spec) string {
 			return needed + " has the data of its original"
 		}
 	}
+	if source := state.ReplacedSource(r, run.Service, spec.Volumes...); source != "" {
+		return source + " is restored"
+	}
 	if run.AllVolumes {
 		return state.VolumeJobsBusy(r, run.Service)
 	}

@@ -25,6 +25,10 @@ const checkSourcesEvery = 5 * time.Second
 // useSource returns the source of a volume for a new instance: a directory of the node with symbolic links resolved, or
 // a volume of the container engine.
 func (n *Node) useSource(ctx context.Context, view *state.View, service string, v *core.VolumeSpec) (string, error) {
+	if err := cmp.Or(checkNoRestore(view, service, v), n.checkRestoredSite(view, v.Source)); err != nil {
+		return "", err
+	}
+
 	use, err := resolveSource(view, service, v)
 	if err == nil {
 		err = n.checkAllowed(use)
@@ -151,7 +155,7 @@ func (n *Node) checkFirstUse(ctx context.Context, view *state.View, use *volumed
 		return nil
 	}
 	older, err := n.isOlderThanNode(ctx, view, &vol)
-	if err == nil && older {
+	if err == nil && (older || vol.Restored) {
 		return n.errSourceData(use, "it is empty, although the volume is older than this machine or its restore")
 	}
 	return err
@@ -184,7 +188,8 @@ func (n *Node) runningSources(view *state.View, visit func(service string, v *co
 	for id, inst := range state.Instances.By(view, state.ByNode, n.Name) {
 		key := core.RevisionID(inst.Service, inst.Revision)
 		status, _ := state.InstanceStatuses.Get(view, id)
-		if seen[key] || inst.Run != "" || status.Phase < core.InstanceRunning || status.Phase.Over() {
+		runs := inst.Desired == core.DesiredRun && status.Phase >= core.InstanceRunning && !status.Phase.Over()
+		if seen[key] || inst.Run != "" || !runs {
 			continue
 		}
 		seen[key] = true

@@ -60,6 +60,10 @@ func serviceRisks(v *state.View) []core.Risk {
 // lostVolumeHint recommends only data that exists, and an empty volume only if no copy has the last data.
 func lostVolumeHint(v *state.View, vol *core.Volume) string {
 	empty := "begin with an empty volume: instar volume remove " + vol.ID()
+	if vol.Source != "" && !state.LastBackup(v, vol).IsZero() {
+		return "bring back " + vol.Source + ": instar backup restore " + vol.Service + " -volume " + vol.Name
+	}
+
 	data := planning.DataOf(v, vol.Service, nil, time.Time{}).Of(vol.Name)
 	switch advice := data.Advice(); {
 	case slices.ContainsFunc(data.Places, func(p core.DataPlace) bool { return p.Kind == core.DataCopy }):

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 
 	"github.com/instarhq/instar/sdk/kit/durable"
@@ -22,9 +23,21 @@ const MaxRestoredPath = 4095 - len(shortTarget+"/")
 // CanRestoreSparse.
 func (r *Repository) Restore(ctx context.Context, id, target string, sparse bool) error {
 	isTooLong := false
-	err := r.run(ctx, call{args: restoreArgs(id, target, sparse), onMessage: func(line []byte) {
+	c := call{args: restoreArgs(id, target, sparse), onMessage: func(line []byte) {
 		isTooLong = isTooLong || bytes.Contains(line, []byte(syscall.ENAMETOOLONG.Error()))
-	}})
+	}}
+
+	// The restic of a drill has another /proc, where such a path would lead to the files of another process.
+	if strings.HasPrefix(target, "/proc/") {
+		parent, err := os.Open(filepath.Dir(target))
+		if err != nil {
+			return err
+		}
+		defer func() { _ = parent.Close() }() // only read
+		c.args, c.passed = restoreArgs(id, "/proc/self/fd/3/"+filepath.Base(target), sparse), []*os.File{parent}
+	}
+
+	err := r.run(ctx, c)
 	if isTooLong {
 		return r.restoreLongPaths(ctx, id, target, sparse)
 	}

@@ -16,13 +16,16 @@ import (
 func (u commands) backupRestoreCommand() *cli.Command {
 	return &cli.Command{
 		Name: "restore", Usage: "restore the data of a service, or with -all a lost cluster", ArgsUsage: "[SERVICE]",
-		Description: "The current data of the service is saved as a snapshot first.\n\n" +
+		Description: "The current data of the service is saved as a snapshot first. The files of a host directory\n" +
+			"are set aside. With -all, the exit code is 0 only if all that served at the backup serves again.\n\n" +
 			"Examples:\n  instar backup restore db -from 2026-12-24\n" +
 			"  instar backup restore -all -repository s3:https://store.example/backups -password-file password",
 		Flags: slices.Concat([]cli.Flag{
 			fromFlag(),
 			&cli.StringFlag{Name: "node", Usage: "the `NODE` that gets the data if its own one is gone"},
 			&cli.StringFlag{Name: "as", Usage: "give the data to another `SERVICE`, which you can apply afterwards"},
+			&cli.StringFlag{Name: "volume", Usage: "restore only the volume with this `NAME`"},
+			&cli.BoolFlag{Name: "keep-directories", Usage: "use host directories that have files as they are"},
 			&cli.BoolFlag{Name: "plan", Usage: "only say which data the service would get, and where newer data is"},
 			&cli.BoolFlag{Name: "accept-older", Usage: "restore although a copy has newer data, which is set aside"},
 			&cli.BoolFlag{Name: "all", Usage: "on an empty node: restore the cluster, its secrets and all data"},
@@ -38,6 +41,9 @@ func (u commands) backupRestore(c *cli.Context, api *client.Client) error {
 	if c.Bool("all") && c.Bool("plan") {
 		return ui.Usage("-plan is for one service; -all shows the backup, and asks")
 	}
+	if c.Bool("all") && c.IsSet("volume") {
+		return ui.Usage("-volume is for one service")
+	}
 	if c.Bool("all") {
 		return u.restoreSite(c, api)
 	}
@@ -50,7 +56,7 @@ func (u commands) backupRestore(c *cli.Context, api *client.Client) error {
 	}
 	how := core.BackupRestoreRequest{
 		From: backupChoice(c.String("from")), Node: c.String("node"), As: c.String("as"), Plan: true,
-		AcceptOlder: c.Bool("accept-older"),
+		AcceptOlder: c.Bool("accept-older"), Volume: c.String("volume"), KeepDirectories: c.Bool("keep-directories"),
 	}
 	plan, err := api.RestoreFromBackup(c.Context, connect.Write(c), service, how)
 	if err != nil {
@@ -60,7 +66,15 @@ func (u commands) backupRestore(c *cli.Context, api *client.Client) error {
 	report := follow.NewDataReport(u.UI, c, api)
 	for _, t := range plan.Transfers {
 		report.Note("%s (%s) goes from backup %s to node %s", t.Text(), table.Size(t.Bytes), plan.Backup, t.Node)
-		report.Plan(plan.Service, placeOf(&t.BackupPart))
+		switch {
+		case t.IsManaged():
+			report.Plan(plan.Service, placeOf(&t.BackupPart))
+		case t.IfEmpty:
+			report.Note("%s gets the data of %s, unless it has files", t.Source, follow.Moment(t.Taken))
+		default:
+			report.Note("%s gets the data of %s. All services that use it restart, and its files are set aside",
+				t.Source, follow.Moment(t.Taken))
+		}
 	}
 	if c.Bool("plan") {
 		return u.Show(c, plan, func() error { return nil })
@@ -77,7 +91,12 @@ func (u commands) backupRestore(c *cli.Context, api *client.Client) error {
 
 	report.Services(plan.Service)
 	for _, t := range plan.Transfers {
-		report.Result(plan.Service, placeOf(&t.BackupPart))
+		if t.IsManaged() {
+			report.Result(plan.Service, placeOf(&t.BackupPart))
+		} else if !t.IfEmpty {
+			data, _ := report.Read(plan.Service)
+			report.Tasks(data, t.Taken)
+		}
 	}
 	return nil
 }

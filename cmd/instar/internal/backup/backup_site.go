@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -34,6 +34,9 @@ type site struct {
 	history *backupindex.History
 	report  *follow.DataReport
 	leftOut []string // the volumes whose data the command does not restore
+
+	dataFailures error
+	down         []core.RestoredService // those that do not serve again
 }
 
 func (u commands) restoreSite(c *cli.Context, api *client.Client) error {
@@ -47,7 +50,8 @@ func (u commands) restoreSite(c *cli.Context, api *client.Client) error {
 	s := &site{commands: u, c: c, api: api, repository: &restic.Repository{Access: access}}
 	s.report = follow.NewDataReport(u.UI, c, api)
 	for _, step := range []func(context.Context) error{
-		s.findBegun, s.chooseBackup, s.restoreCluster, s.approveRecovery, s.giveUpLostInstances, s.restoreData,
+		s.findBegun, s.chooseBackup, s.restoreCluster, s.approveRecovery, s.giveUpLostInstances, s.sayLacks,
+		s.restoreData, s.awaitServices, s.checkOutcome,
 	} {
 		if err := step(c.Context); err != nil {
 			return err
@@ -119,6 +123,7 @@ func (s *site) chooseBackup(ctx context.Context) (err error) {
 	s.history = s.catalog.History(s.repository, &s.backup)
 	s.printBackup(&s.backup)
 	s.sayNewerBackup()
+	s.saySources()
 	return s.Confirm(s.c, "Restore this cluster on node "+s.node+", and start its services?")
 }
 
@@ -171,6 +176,7 @@ func (s *site) readKeys(state *secretkeys.Snapshot, dir string) ([]core.SecretKe
 
 // approveRecovery approves when this node has reported its instances. It does not wait for the lost ones.
 func (s *site) approveRecovery(context.Context) error {
+	began := time.Now()
 	return follow.Until(s.UI, s.c, func(ctx context.Context) (string, error) {
 		view, err := s.api.Recovery(ctx)
 		if core.IsNotFound(err) || !view.Approved.IsZero() {
@@ -180,8 +186,8 @@ func (s *site) approveRecovery(context.Context) error {
 			return "", err
 		}
 		nodes, err := connect.All(ctx, s.api.Nodes, client.List{})
-		if err != nil || !slices.ContainsFunc(nodes, func(n core.Node) bool { return n.Name == s.node }) ||
-			slices.ContainsFunc(view.Silent, func(target string) bool { return strings.HasSuffix(target, " "+s.node) }) {
+		own := slices.IndexFunc(nodes, func(n core.Node) bool { return n.Name == s.node })
+		if err != nil || own < 0 || awaitsReport(&nodes[own], view.Silent, time.Since(began)) {
 			return "waiting for the report of node " + s.node + " (instar recovery show)", err
 		}
 		for _, lost := range nodes {
@@ -194,6 +200,18 @@ func (s *site) approveRecovery(context.Context) error {
 		}
 		_, err = s.api.ApproveRecovery(ctx, connect.Write(s.c), core.ApproveRequest{Missing: true})
 		return "", err
+	})
+}
+
+// driverStart is how long a target that is not healthy may still be starting.
+const driverStart = 30 * time.Second
+
+// awaitsReport reports whether a node has a silent target that can answer. The lost machine with its name may have had
+// other ones.
+func awaitsReport(node *core.Node, silent []string, waited time.Duration) bool {
+	return slices.ContainsFunc(node.Targets, func(t core.Target) bool {
+		isSilent := t.Kind == core.DriverCompute && slices.Contains(silent, t.Driver+"/"+t.Name+" on "+node.Name)
+		return isSilent && (t.Healthy || waited < driverStart)
 	})
 }
 

@@ -21,7 +21,7 @@ import (
 type wantedVolumes struct{ inUse, unused []string }
 
 // restoreData restores each service whose data is missing. If one fails, the others still get theirs.
-func (s *site) restoreData(ctx context.Context) (failures error) {
+func (s *site) restoreData(ctx context.Context) error {
 	err := follow.Until(s.UI, s.c, func(ctx context.Context) (string, error) {
 		jobs, err := connect.All(ctx, s.api.BackupJobs, client.List{})
 		if i := slices.IndexFunc(jobs, func(j core.BackupJobView) bool { return j.IsRunning() }); i >= 0 {
@@ -37,24 +37,15 @@ func (s *site) restoreData(ctx context.Context) (failures error) {
 	if err != nil {
 		return err
 	}
+
+	s.dataFailures = s.restoreSources(ctx)
 	for _, service := range slices.Sorted(maps.Keys(wanted)) {
 		if err := s.restoreService(ctx, service, wanted[service]); err != nil {
-			failures = errors.Join(failures, fmt.Errorf("%s: %w", service, err))
+			s.dataFailures = errors.Join(s.dataFailures, fmt.Errorf("%s: %w", service, err))
 		}
 	}
 
-	for _, p := range s.backup.Parts {
-		if p.Source != "" {
-			s.report.Warn("instar does not write to %s; fetch it: instar backup files volumes/%s/%s -from %s -to FILE.tar",
-				p.Source, p.Service, p.Volumes[0], s.backup.Name)
-		}
-	}
 	s.sayOutcome(ctx)
-
-	if failures != nil {
-		return ui.Failed("the cluster is restored, but not all data: %v", failures).
-			WithHint("`instar status` says where other data is. If the cause has passed, repeat the command")
-	}
 	return nil
 }
 
@@ -69,9 +60,8 @@ func (s *site) findVolumes(ctx context.Context) (map[string]wantedVolumes, error
 		case slices.ContainsFunc(s.backup.Omitted, func(g core.BackupGap) bool { return g.What == what }):
 			s.report.Warn("%s was excluded; `instar status` says how to start without it", what)
 			s.leftOut = append(s.leftOut, what)
-		case v.Source != "":
-			s.leftOut = append(s.leftOut, what)
-		case view.Declared || len(view.Instances)+len(view.SharedWith) > 0:
+		case v.Source != "": // see restoreSources
+		case isInUse(&view):
 			of.inUse = append(of.inUse, what)
 		default:
 			of.unused = append(of.unused, what)
@@ -80,6 +70,8 @@ func (s *site) findVolumes(ctx context.Context) (map[string]wantedVolumes, error
 	}
 	return wanted, err
 }
+
+func isInUse(v *core.VolumeView) bool { return v.Declared || len(v.Instances)+len(v.SharedWith) > 0 }
 
 // restoreService restores the volumes that a service uses from one backup: the newest that has them all. An unused
 // volume does not decide that; it comes from an earlier backup afterwards.
@@ -114,7 +106,7 @@ func (s *site) restoreService(ctx context.Context, service string, wanted wanted
 
 	// Each restore leaves the volumes alone that an earlier one has filled.
 	for _, b := range slices.Compact(backups) {
-		if err := s.fetchMissing(ctx, service, b); err != nil {
+		if err := s.fetchMissing(ctx, service, "", b); err != nil {
 			return err
 		}
 	}
@@ -128,9 +120,13 @@ func (s *site) errNoBackup(what string) error {
 	return fmt.Errorf("no backup up to %s has %s", s.backup.Time.Format(time.RFC3339), what)
 }
 
-// fetchMissing restores those volumes of a service from a backup that have no data on this node.
-func (s *site) fetchMissing(ctx context.Context, service string, b *core.Backup) error {
-	how := core.BackupRestoreRequest{From: b.Name, Node: s.node, IfMissing: true, AcceptOlder: s.c.Bool("accept-older")}
+// fetchMissing restores those managed volumes of a service from a backup that have no data on this node. If source is
+// not empty, it restores the volume with that name instead.
+func (s *site) fetchMissing(ctx context.Context, service, source string, b *core.Backup) error {
+	how := core.BackupRestoreRequest{
+		From: b.Name, Node: s.node, IfMissing: true, AcceptOlder: s.c.Bool("accept-older"),
+		Volume: source, KeepDirectories: s.c.Bool("keep-directories"),
+	}
 	begun, err := s.api.RestoreFromBackup(ctx, connect.Write(s.c), service, how)
 	if refusal, is := core.AsError(err); is && refusal.Hint != "" {
 		return fmt.Errorf("%w (%s)", err, refusal.Hint)
@@ -157,7 +153,7 @@ func (s *site) fetchMissing(ctx context.Context, service string, b *core.Backup)
 	return nil
 }
 
-// sayOutcome names what the restored cluster lacks, and says how its services are.
+// sayOutcome names what the restored cluster lacks.
 func (s *site) sayOutcome(ctx context.Context) {
 	s.sayNewerBackup()
 
@@ -171,17 +167,13 @@ func (s *site) sayOutcome(ctx context.Context) {
 	if err != nil {
 		s.report.Warn("the state of the services is not known: %v", err)
 	}
-	var names []string
 	for _, v := range services {
-		names = append(names, v.Service.Name)
-
 		// The state is saved after the volumes. Any task in between may have changed them, also without a declared call.
 		if len(s.backup.Services) > 0 {
 			data, _ := s.report.Read(v.Service.Name)
 			s.report.Tasks(data, s.backup.Time)
 		}
 	}
-	s.report.Services(names...)
 }
 
 func (s *site) sayNewerBackup() {

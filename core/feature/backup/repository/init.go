@@ -151,7 +151,7 @@ func (s *Service) accessOfNodes(ctx context.Context, r *restic.Repository) (rest
 // Resume lets a restored cluster write to the repository again.
 func (s *Service) Resume(ctx context.Context, meta core.Meta) (core.Receipt, error) {
 	return s.update(ctx, meta, func(r *core.BackupRepository) error {
-		r.Paused, r.RestoredFrom, r.RestoredSources = false, "", nil
+		r.Paused, r.RestoredFrom, r.RestoredSources, r.RestoredDown = false, "", nil, nil
 		return nil
 	})
 }

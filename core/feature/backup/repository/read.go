@@ -83,14 +83,14 @@ func (s *Service) openChoice(ctx context.Context, want backupindex.Choice) (o op
 }
 
 // indexFor is open for a restore. The request after a plan names the backup that was just read, and needs no restic.
-func (s *Service) indexFor(ctx context.Context, from, service string) (core.Backup, error) {
+func (s *Service) indexFor(ctx context.Context, want backupindex.Choice) (core.Backup, error) {
 	repository, _, err := s.Node.Open(ctx)
 	recent := s.recent.Load()
-	wasJustRead := err == nil && recent.isOf(repository, from) && s.now().Sub(recent.listed) < time.Minute
-	if wasJustRead && slices.Contains(recent.backup.Services, service) {
+	wasJustRead := err == nil && recent.isOf(repository, want.From) && s.now().Sub(recent.listed) < time.Minute
+	if wasJustRead && slices.Contains(recent.backup.Services, want.Service) {
 		return recent.backup, nil
 	}
-	o, err := s.open(ctx, from, service)
+	o, err := s.openChoice(ctx, want)
 	return o.Backup, err
 }
 

@@ -10,11 +10,12 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/platform/backupindex"
 	"github.com/instarhq/instar/core/state"
 )
 
 // Restore requests that the volumes of a service get their data from a backup. The node fetches it while the service
-// runs. Then the current data is saved as a snapshot, and replaced.
+// runs. Then the current data is saved as a snapshot, and replaced. The files of a source are set aside.
 func (s *Service) Restore(
 	ctx context.Context, meta core.Meta, service string, want core.BackupRestoreRequest,
 ) (view core.BackupJobView, err error) {
@@ -23,17 +24,14 @@ func (s *Service) Restore(
 	if err := core.CheckName("service", job.Service); err != nil {
 		return view, err
 	}
-	backup, err := s.indexFor(ctx, want.From, service)
+	backup, err := s.indexFor(ctx, backupindex.Choice{From: want.From, Service: service, Volume: want.Volume})
 	if err != nil {
 		return view, err
 	}
 	job.Backup = backup.Name
-	parts := slices.DeleteFunc(slices.Clone(backup.Parts), func(p core.BackupPart) bool {
-		return p.Service != service || !p.IsManaged()
-	})
+	parts := chooseParts(s.State.View(), &backup, service, &want)
 	if len(parts) == 0 && !want.IfMissing {
-		return view, core.Errorf(core.CodeUnsupported, "the volumes of %s in backup %s have a source, which instar "+
-			"does not change", service, backup.Name).WithHint("fetch their files: instar backup files volumes/%s", service)
+		return view, errNoParts(&backup, service, want.Volume)
 	}
 	view.BackupJob = job
 	data := s.Volumes.Data(ctx, job.Service)
@@ -52,7 +50,7 @@ func (s *Service) Restore(
 		if job.Service != service {
 			t.Revision = 0 // it is one of the other service
 		}
-		if err := s.State.Rehearse(func(tx *state.Tx) error { return s.planFetch(tx, &job, &t, want.Node) }); err != nil {
+		if err := s.State.Rehearse(func(tx *state.Tx) error { return s.planFetch(tx, &job, &t, &want) }); err != nil {
 			return view, err
 		}
 		if len(t.Volumes) > 0 {
@@ -63,6 +61,16 @@ func (s *Service) Restore(
 		return view, checkBegin(s.State.View(), &job)
 	}
 	return s.request(ctx, meta, job, view.Transfers...)
+}
+
+func errNoParts(b *core.Backup, service, volume string) error {
+	hasIt := func(p core.BackupPart) bool { return p.Service == service && slices.Contains(p.Volumes, volume) }
+	if volume != "" && !slices.ContainsFunc(b.Parts, hasIt) {
+		return core.Errorf(core.CodeNotFound, "backup %s has no volume %s", b.Name, core.VolumeID(service, volume)).
+			WithHint("`instar backup files volumes/%s` lists its volumes", service)
+	}
+	return core.Errorf(core.CodeUnsupported, "the volumes of %s in backup %s have a source, and are restored only "+
+		"while that service has one", service, b.Name).WithHint("fetch their files: instar backup files volumes/%s", service)
 }
 
 // withoutStranded leaves out the unused volumes on nodes that do not answer, which must not hold back the others.
@@ -119,7 +127,13 @@ func checkNoNewerCopy(r state.Reader, data core.ServiceData, part *core.BackupPa
 
 // planFetch chooses the volumes and the node of a transfer, and returns why its restore would be refused. tx is not
 // committed.
-func (s *Service) planFetch(tx *state.Tx, job *core.BackupJob, t *core.BackupTransfer, asked string) (err error) {
+func (s *Service) planFetch(
+	tx *state.Tx, job *core.BackupJob, t *core.BackupTransfer, want *core.BackupRestoreRequest,
+) (err error) {
+	if t.Source != "" {
+		return planSource(tx, t, want)
+	}
+
 	t.Volumes = slices.DeleteFunc(slices.Clone(t.Volumes), func(name string) bool {
 		vol, _ := state.Volumes.Get(tx, core.VolumeID(t.Service, name))
 		return t.IfMissing && (!vol.Exists() || vol.Source != "")
@@ -127,10 +141,18 @@ func (s *Service) planFetch(tx *state.Tx, job *core.BackupJob, t *core.BackupTra
 	if len(t.Volumes) == 0 {
 		return nil
 	}
-	t.Node, err = chooseNode(tx, t, asked)
+	t.Node, err = chooseNode(tx, t, want.Node)
 	if err != nil {
 		return err
 	}
+
+	isRestored := func(name string) bool { return slices.Contains(t.Volumes, name) }
+	for _, user := range state.DataUsers(tx, t.Service, isRestored) {
+		if err := checkCanEnd(tx, &user.Instance); err != nil {
+			return err
+		}
+	}
+
 	_, err = s.Volumes.RestoreFetched(tx, core.Meta{}, job.Backup, t)
 	if busy, _ := core.AsError(err); busy != nil && busy.Code == core.CodeUnavailable {
 		// Other work ends by itself, but a failover may wait for an operator.
@@ -181,9 +203,16 @@ func chooseNode(r state.Reader, t *core.BackupTransfer, asked string) (string, e
 
 // restore runs the transfers of a restore.
 func (r *runner) restore(ctx context.Context, job *core.BackupJob) error {
+	if err := r.fetchAhead(ctx, job); err != nil {
+		return err
+	}
+
 	transfers, err := r.runTransfers(ctx, job)
-	var restored []string
+	var restored, notes []string
 	for _, t := range transfers {
+		if t.Note != "" {
+			notes = append(notes, t.Note)
+		}
 		switch {
 		case t.Failure != "":
 			err = errors.Join(err, fmt.Errorf("%s is not restored: %s", t.Text(), t.Failure))
@@ -191,13 +220,21 @@ func (r *runner) restore(ctx context.Context, job *core.BackupJob) error {
 			restored = append(restored, t.Text())
 			job.Result = fmt.Sprintf("%s has the data of backup %s on node %s, in %s",
 				job.Service, job.Backup, t.Node, strings.Join(restored, ", "))
-			if undo := findUndo(r.State.View(), t.Service); undo != "" && !t.IfMissing {
+			if undo := findUndo(r.State.View(), t.Service); undo != "" && t.IsManaged() && !t.IfMissing {
 				job.Result += fmt.Sprintf("; to undo that: instar volume restore %s %s", t.Service, undo)
 			}
 		}
 	}
-	if err == nil && job.Result == "" {
+
+	if job.Result != "" {
+		notes = slices.Insert(notes, 0, job.Result)
+	}
+	job.Result = strings.Join(notes, "; ")
+	switch {
+	case err == nil && job.Result == "":
 		job.Result = job.Service + " has no volume to restore"
+	case err != nil && job.Result != "":
+		return fmt.Errorf("%w; %s", err, job.Result)
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/feature/backup/comeback"
 	"github.com/instarhq/instar/core/server/route"
 	"github.com/instarhq/instar/core/state"
 )
@@ -162,6 +163,16 @@ func (s *Service) reads() []route.Route {
 			Roles:   route.Everyone, Scope: route.WholeCluster, Shows: []core.Kind{core.KindBackupRepository},
 		}, func(context.Context, *struct{}) (core.BackupRepository, error) {
 			return state.BackupRepository(s.State.View())
+		}),
+		route.JSON(route.Operation{
+			ID: "list-restored-services", Path: "GET /v1/backup/restored",
+			Summary: "Whether the services of a restored cluster serve again, and what this node lacks for them",
+			Roles:   route.Operators, Scope: route.WholeCluster,
+		}, func(context.Context, *struct{}) (core.RestoredServices, error) {
+			judge := comeback.Judge{
+				View: s.State.View(), Node: s.Node.Node, Now: s.Now(), CheckSources: s.Node.Sources.CheckDeclared,
+			}
+			return core.RestoredServices{Items: judge.Services()}, nil
 		}),
 		route.JSON(route.Operation{
 			ID: "list-backup-jobs", Path: "GET /v1/backup/jobs",

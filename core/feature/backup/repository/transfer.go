@@ -34,7 +34,7 @@ func (r *runner) runTransfers(ctx context.Context, job *core.BackupJob) ([]core.
 	for _, ids := range queues {
 		group.Go(func() error {
 			for _, id := range ids {
-				if err := r.follow(ctx, job, id); err != nil {
+				if err := r.follow(ctx, job, id, core.TransferState.Over); err != nil {
 					return err
 				}
 			}
@@ -45,8 +45,10 @@ func (r *runner) runTransfers(ctx context.Context, job *core.BackupJob) ([]core.
 	return transfersOf(r.State.View(), job.Name), err
 }
 
-// follow advances a transfer until it is over.
-func (r *runner) follow(ctx context.Context, job *core.BackupJob, id string) error {
+// follow advances a transfer until it has reached a state.
+func (r *runner) follow(
+	ctx context.Context, job *core.BackupJob, id string, isReached func(core.TransferState) bool,
+) error {
 	watch := r.State.Watch(core.KindBackupTransfer, core.KindBackupStatus, core.KindVolumeSnapshot,
 		core.KindVolumeRestore, core.KindNodeStatus)
 	defer watch.Stop()
@@ -54,12 +56,12 @@ func (r *runner) follow(ctx context.Context, job *core.BackupJob, id string) err
 	for last := core.TransferState(""); ; last = s.t.State {
 		err := r.write(ctx, func(tx *state.Tx) (err error) {
 			s.t, err = state.BackupTransfers.Find(tx, id) // not found: the job was cancelled
-			if err == nil && !s.t.State.Over() {
+			if err == nil && !isReached(s.t.State) {
 				s.run(tx, r.Now())
 			}
 			return err
 		})
-		if err != nil || s.t.State.Over() {
+		if err != nil || isReached(s.t.State) {
 			return err
 		}
 		id = s.t.ID()
@@ -87,7 +89,7 @@ type step struct {
 
 func (s *step) run(tx *state.Tx, now time.Time) {
 	t, before := &s.t, s.t
-	err := s.advance(tx)
+	err := s.advance(tx, now)
 	if err != nil && (core.CodeOf(err) != core.CodeUnavailable || !s.giveUp.IsZero() && now.After(s.giveUp)) {
 		t.State, t.Failure = core.TransferFailed, backups.Describe(err)
 	}
@@ -103,11 +105,11 @@ func (s *step) run(tx *state.Tx, now time.Time) {
 
 func failed(why string) error { return core.Errorf(core.CodeConflict, "%s", why) }
 
-func (s *step) advance(tx *state.Tx) (err error) {
+func (s *step) advance(tx *state.Tx, now time.Time) (err error) {
 	t, meta := &s.t, core.Meta{Principal: s.job.By, Reason: s.job.Reason}
 	if status, _ := state.BackupStatuses.Get(tx, t.ID()); status.IsFinal() {
 		state.BackupStatuses.Delete(tx, t.ID())
-		return s.accept(&status)
+		return s.accept(tx, &status)
 	}
 	if t.State == core.TransferWaiting && t.IsManaged() && s.job.Action == core.BackupCreate {
 		vol, _ := state.Volumes.Get(tx, core.VolumeID(t.Service, t.Volumes[0]))
@@ -120,6 +122,14 @@ func (s *step) advance(tx *state.Tx) (err error) {
 	switch {
 	case t.State == core.TransferSaving:
 		return s.awaitSnapshot(tx)
+	case t.State == core.TransferFetched && restoresSource(tx, s.job) && hasFailedTransfer(tx, s.job):
+		return failed("it must be from the same time as the other volumes")
+	case t.State == core.TransferFetched && t.Source != "":
+		next, err = core.TransferRestoring, freeSource(tx, t, now)
+	case t.State == core.TransferRestoring && t.Source != "": // only its node knows which files the source has
+		if state.IsRemoved(tx, t.Node) || state.Nodes.Seq(tx, t.Node) == 0 {
+			return failed("node " + t.Node + " is not in the cluster any more")
+		}
 	case t.State == core.TransferRestoring:
 		return s.awaitRestore(tx)
 	case t.State == core.TransferFetched:
@@ -151,14 +161,21 @@ func (s *step) advance(tx *state.Tx) (err error) {
 }
 
 // accept takes the result of the node.
-func (s *step) accept(status *core.BackupStatus) error {
+func (s *step) accept(tx *state.Tx, status *core.BackupStatus) error {
 	t, result := &s.t, status.Result
+	t.Note = cmp.Or(status.Note, t.Note)
+	isReplacing := t.State == core.TransferRestoring && t.Source != ""
 	switch {
-	case t.State != core.TransferSending && t.State != core.TransferFetching: // a repeated report
+	case t.State != core.TransferSending && t.State != core.TransferFetching && !isReplacing: // a repeated report
 	case result == nil:
 		return failed(status.Failure)
 	case result.Node != t.Node || result.Service != t.Service:
 		return failed("node " + t.Node + " has reported another transfer")
+	case isReplacing:
+		t.State = core.TransferDone
+		clearBackoff(tx, t.Source)
+	case t.State == core.TransferFetching && t.Source != "": // one that stays as it is may still need its node
+		t.Snapshot, t.State = result.Snapshot, core.TransferFetched
 	case t.State == core.TransferFetching && result.Snapshot != "":
 		t.BackupPart, t.State = *result, core.TransferFetched
 	default:

@@ -32,11 +32,7 @@ func (w *Worker) fetch(ctx context.Context, r *restic.Repository, t *core.Backup
 	}
 
 	err := w.Volumes.Fetch(t.Name(), needs, func(dir string) error {
-		defer w.reportProgress(ctx, t, func() (int64, int64) {
-			written, _ := volumedir.Size(dir) // restic 0.14 reports none
-			return written, needs
-		})()
-		if err := r.Restore(ctx, t.Snapshot, dir, leavesHoles); err != nil || !isSparse || leavesHoles {
+		if err := w.restore(ctx, r, t, dir, needs, leavesHoles); err != nil || !isSparse || leavesHoles {
 			return err
 		}
 		return volumedir.DigHoles(ctx, dir)
@@ -67,7 +63,7 @@ func (w *Worker) removeFetched(ctx context.Context, view func() *state.View) {
 		needed[restore.Fetched] = needed[restore.Fetched] || !restore.State.Over()
 	}
 	for _, name := range slices.DeleteFunc(all, func(name string) bool { return needed[name] }) {
-		if err := w.Volumes.RemoveFetched(name); err != nil {
+		if err := w.Volumes.EndTransfer(name); err != nil {
 			w.Logger.Warn("cannot delete data that was fetched from a backup", "transfer", name, "error", err)
 		}
 	}

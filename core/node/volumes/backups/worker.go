@@ -31,6 +31,7 @@ type Worker struct {
 	// Access returns a value of core.BackupSecret.
 	Access      func(ctx context.Context, number int) ([]byte, error)
 	Volumes     volumedir.Dir
+	Sources     Sources
 	ConfigFiles map[string][]byte // that the node has started with, by name
 	CacheDir    string            // for restic
 	TempDir     string
@@ -96,11 +97,15 @@ type step func(w *Worker, ctx context.Context, t *core.BackupTransfer, status *c
 
 // stepOf returns the work for the state of a transfer; nil: the node has none.
 func stepOf(t *core.BackupTransfer) step {
-	switch t.State {
-	case core.TransferSending:
+	switch {
+	case t.State == core.TransferSending:
 		return withRepository((*Worker).send)
-	case core.TransferFetching:
+	case t.State == core.TransferFetching && t.IsManaged():
 		return withRepository((*Worker).fetch)
+	case t.State == core.TransferFetching && t.Source != "":
+		return (*Worker).fetchSource
+	case t.State == core.TransferRestoring && t.Source != "":
+		return (*Worker).replaceSource
 	}
 	return nil
 }
@@ -110,20 +115,24 @@ func withRepository(
 	do func(*Worker, context.Context, *restic.Repository, *core.BackupTransfer, *core.BackupPart) error,
 ) step {
 	return func(w *Worker, ctx context.Context, t *core.BackupTransfer, status *core.BackupStatus) error {
-		var repository *restic.Repository
-		var failure error
-		err := jobs.Persist(ctx, func(ctx context.Context) error {
-			repository, _, failure = w.Open(ctx)
-			if core.Retryable(failure) {
-				return failure
-			}
-			return nil
-		})
-		if err != nil || failure != nil {
-			return cmp.Or(err, failure)
+		repository, err := w.awaitRepository(ctx)
+		if err != nil {
+			return err
 		}
 		return do(w, ctx, repository, t, status.Result)
 	}
+}
+
+// awaitRepository repeats Open while the secret is unavailable.
+func (w *Worker) awaitRepository(ctx context.Context) (repository *restic.Repository, failure error) {
+	err := jobs.Persist(ctx, func(ctx context.Context) error {
+		repository, _, failure = w.Open(ctx)
+		if core.Retryable(failure) {
+			return failure
+		}
+		return nil
+	})
+	return repository, cmp.Or(err, failure)
 }
 
 // isRequested reports whether a transfer is still in the same state, and waits for the result of its node.

@@ -1,0 +1,60 @@
+package backups
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/restic"
+	"github.com/instarhq/instar/core/platform/volumedir"
+	"github.com/instarhq/instar/core/state"
+)
+
+// Sources writes to the directories of the node that services may use; volumes.Config implements it.
+type Sources interface {
+	CheckDeclared(service string, declared []core.VolumeSpec) error
+	FetchSource(view *state.View, t *core.BackupTransfer, fill func(dir string) error) (kept string, err error)
+	ReplaceSource(ctx context.Context, view *state.View, t *core.BackupTransfer) (aside string, err error)
+}
+
+// fetchSource fetches the data of a source to its file system, while its service runs.
+func (w *Worker) fetchSource(ctx context.Context, t *core.BackupTransfer, status *core.BackupStatus) error {
+	repository, err := w.awaitRepository(ctx)
+	if err != nil {
+		return err
+	}
+
+	status.Note, err = w.Sources.FetchSource(w.State.View(), t, func(dir string) error {
+		return w.restore(ctx, repository, t, dir, t.Bytes, false)
+	})
+	if status.Note != "" {
+		status.Result.Snapshot = ""
+	}
+	return err
+}
+
+// replaceSource puts the fetched data into a source, which no instance uses.
+func (w *Worker) replaceSource(ctx context.Context, t *core.BackupTransfer, status *core.BackupStatus) error {
+	aside, err := w.Sources.ReplaceSource(ctx, w.State.View(), t)
+	if aside == "" {
+		return err
+	}
+
+	status.Note = fmt.Sprintf("the former files of %s are in %s on node %s, until you delete them",
+		t.Source, aside, w.Node)
+	if err != nil {
+		return fmt.Errorf("%w; %s", err, status.Note)
+	}
+	return nil
+}
+
+// restore writes the part of a transfer into a directory. needs is its size there.
+func (w *Worker) restore(
+	ctx context.Context, r *restic.Repository, t *core.BackupTransfer, dir string, needs int64, leavesHoles bool,
+) error {
+	defer w.reportProgress(ctx, t, func() (int64, int64) {
+		written, _ := volumedir.Size(dir) // restic 0.14 reports none
+		return written, needs
+	})()
+	return r.Restore(ctx, t.Snapshot, dir, leavesHoles)
+}
