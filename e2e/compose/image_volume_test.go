@@ -2,12 +2,14 @@ package compose
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/instarhq/instar/e2e/harness"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // storeStart appends a word to the log in the image's data directory, and serves that.
@@ -76,12 +78,13 @@ func TestImageMovesItsVolumeInHCL(t *testing.T) {
 	t.Parallel()
 	s := newStoreSite(t, "data:/pg/data")
 	declare := func(tag, more string) {
-		s.write("db.hcl", quickly("db", fmt.Sprintf(`artifact { source = "127.0.0.1:1/store:%s" }
+		text := quickly("db", fmt.Sprintf(`artifact { source = "127.0.0.1:1/store:%s" }
 			compute "docker" {}
 			env = { WORD = %[1]q }
 			port "http" { number = 80 }
 			volume "data" { path = "/pg/data" }
-			%s`, tag, more)))
+			%s`, tag, more))
+		s.write("db.hcl", strings.Replace(text, `bake = "0s"`, "\nbake = \"0s\"\nmax_age = \"1m\"\n", 1))
 	}
 	declare("17", "")
 	s.instar(0, "apply -yes db.hcl", "volume db/data is new")
@@ -91,15 +94,17 @@ func TestImageMovesItsVolumeInHCL(t *testing.T) {
 		s.instar(1, "apply -yes db.hcl", "may not find its data", "start_without")
 	}
 
-	t.Log("a patch finds such an image under the old tag")
+	t.Log("the replacement of an old instance finds such an image under the same tag")
 	harness.LoadImage(t, s.engines[0], "store:17", []dockertest.File{harness.ImageFile("start", storeStart)},
 		"VOLUME /srv", "ENV DIR=/srv", "ENV PATCHED=1", `CMD ["/start"]`)
-	if _, out := s.try("patch run db -yes"); !strings.Contains(out, "may not find its data") {
-		t.Error(out)
-	}
+	old := regexp.MustCompile(`db-\w{8}`).FindString(s.instar(0, "instance list", "db-"))
+	waittest.Until(t, "the instance is replaced", func() bool {
+		code, out := s.try("instance list")
+		return code == 0 && !strings.Contains(out, old)
+	})
 
 	declare("beside", `start_without = ["path:/srv"]`)
-	s.instar(0, "apply -yes db.hcl")
+	s.instar(0, "apply -yes db.hcl", "revision 1 → 2")
 
 	t.Log("the next image has the same VOLUME")
 	declare("17", "")

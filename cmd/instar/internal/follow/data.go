@@ -96,8 +96,8 @@ func (r *DataReport) Result(service string, from core.DataPlace) {
 		return p.Kind == core.DataVolume || p.Kind == core.DataCopy
 	})
 	for _, p := range newer {
-		if p.Kind == core.DataBackup && r.hasFailedCheck() { // its command may choose an earlier backup
-			p.Trouble = "a check has failed: `instar backup list` shows which backups are damaged"
+		if p.Kind == core.DataBackup && r.isLatestBackupDamaged(service) { // its command would choose another
+			p.Trouble = "that is damaged: `instar backup list`"
 		}
 		r.Warn("%s %s", newerText(&p), p.Offer())
 	}
@@ -143,10 +143,10 @@ func (r *DataReport) warnOfFuture(p *core.DataPlace) bool {
 	return isFuture
 }
 
-func (r *DataReport) hasFailedCheck() bool {
-	repository, _ := r.api.BackupRepository(r.c.Context) // it only improves a hint
-	_, fails := repository.Failing[core.BackupCheck]
-	return fails
+func (r *DataReport) isLatestBackupDamaged(service string) bool {
+	all, _ := r.api.Backups(r.c.Context) // it only improves a hint
+	i := slices.IndexFunc(all, func(b core.BackupSummary) bool { return slices.Contains(b.Services, service) })
+	return i >= 0 && len(all[i].Damaged) > 0
 }
 
 func (r *DataReport) isJustSetAside(p core.DataPlace) bool {

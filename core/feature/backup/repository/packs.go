@@ -71,8 +71,14 @@ func (r *runner) reviewDamage(ctx context.Context, job *core.BackupJob) {
 	if err == nil {
 		err = r.findDamage(ctx, job, repository, catalog, restic.Share{})
 	}
+
+	// The state of a restored cluster can be older than the check that has failed.
+	stored, _ := state.BackupRepository(r.State.View())
+	if _, isKnown := stored.Failing[core.BackupCheck]; !isKnown && core.CodeOf(err) == core.CodeCorrupt {
+		err = cmp.Or(r.noteDamage(ctx, backups.Describe(err)), err)
+	}
 	if err != nil {
-		r.term.Log.Warn("backups may still be damaged", "error", err) // the failed check is in the status already
+		r.term.Log.Warn("backups may still be damaged", "error", err)
 	}
 }
 
