@@ -90,12 +90,18 @@ func deployPostgres(r *harness.Replicated) *harness.Postgres {
 	// The log is small, because the disks are.
 	script := fmt.Sprintf("test -s data/PG_VERSION || %[1]s/initdb -D data -U shop --auth=trust --wal-segsize=1; "+
 		"exec %[1]s/postgres -D data -h 127.0.0.1 -p ${port.db} -k '' -c shared_buffers=16MB -c max_wal_size=8MB", p.Bin)
+	deployDatabase(r, script, "SIGINT", 5432)
+	return p
+}
+
+// deployDatabase applies a script as the service db, with a copy of its volume, and a route on a port of each node.
+func deployDatabase(r *harness.Replicated, script, stopSignal string, port int) {
 	r.Must("apply", "-yes", r.File(fmt.Sprintf(`service "db" {
   artifact { source = %q }
   compute "process" {
     command     = ["sh", "-c", %q]
     user        = "nobody"
-    stop_signal = "SIGINT"
+    stop_signal = %q
   }
   port "db" {}
   health "tcp" { failures = 100 }
@@ -104,7 +110,7 @@ func deployPostgres(r *harness.Replicated) *harness.Postgres {
     %s
   }
   route "db" {
-    listen   = "0.0.0.0:5432"
+    listen   = "0.0.0.0:%d"
     protocol = "tcp"
     drain    = "1s"
   }
@@ -112,8 +118,7 @@ func deployPostgres(r *harness.Replicated) *harness.Postgres {
     bake = "0s"
     hold = "3m"
   }
-}`, harness.Built.Hello, script, frequent)))
-	return p
+}`, harness.Built.Hello, script, stopSignal, frequent, port)))
 }
 
 // connectPostgres leads the clients to the route of the node that gets the commands, and creates the tables.
