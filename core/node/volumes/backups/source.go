@@ -52,9 +52,15 @@ func (w *Worker) replaceSource(ctx context.Context, t *core.BackupTransfer, stat
 func (w *Worker) restore(
 	ctx context.Context, r *restic.Repository, t *core.BackupTransfer, dir string, needs int64, leavesHoles bool,
 ) error {
+	if err := volumedir.CheckRoom(dir, volumedir.Usage{Inodes: t.Files}); err != nil {
+		return err
+	}
+
 	defer w.reportProgress(ctx, t, func() (int64, int64) {
 		written, _ := volumedir.Size(dir) // restic 0.14 reports none
 		return written, needs
 	})()
-	return r.Restore(ctx, t.Snapshot, dir, leavesHoles)
+	return volumedir.WhileRoomLasts(ctx, dir, func(ctx context.Context) error {
+		return r.Restore(ctx, t.Snapshot, dir, leavesHoles)
+	})
 }

@@ -1,0 +1,44 @@
+package backups
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/instarhq/instar/core/platform/volumedir/volumedirtest"
+	"github.com/instarhq/instar/e2e/harness"
+	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/soak"
+)
+
+func TestBackupOfLongPathsAndOnAFullDisk(t *testing.T) {
+	soak.Only(t)
+	need.Root(t)
+	t.Parallel()
+	b := &harness.BackedUp{Path: os.Getenv("PATH"), Credentials: os.DevNull}
+	b.Repository, b.Password = harness.ResticPlace(t)
+	b.StartMachine(t, "shop", "first")
+
+	disk := filepath.Join(b.Node.DataDir(), "volumes")
+	harness.FailOn(t, os.MkdirAll(disk, 0o711))
+	harness.FailOn(t, unix.Mount("volumes", disk, "tmpfs", 0, "size=200m,nr_inodes=2000,mode=711"))
+	t.Cleanup(func() { _ = unix.Unmount(disk, unix.MNT_DETACH) })
+	b.ApplyDiary(harness.Diary{Name: "db", Volume: "data", Word: "one"})
+	inVolume := func(script string) { volumedirtest.Shell(t, b.Volume(), "f="+volumedirtest.LongPath+";"+script) }
+	inVolume("mkdir -p ${f%/*}; seq 9 > $f; touch {1..400}")
+	initBackups(b)
+	b.Must("backup", "create")
+
+	// I17: the fetched files would take the last inodes.
+	inVolume("rm -r dd*; touch more{1..1200}")
+	b.FailsSaying([]string{"backup", "restore", "db", "-yes"}, "inodes")
+
+	inVolume("rm more*")
+	b.Must("backup", "restore", "db", "-yes")
+	inVolume("seq 9 | cmp - $f")
+
+	inVolume("mv $f $f.1234567890")
+	b.MustContain(b.Must("backup", "create"), "restic cannot restore")
+}
