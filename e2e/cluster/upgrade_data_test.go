@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -24,6 +25,9 @@ import (
 // releasedDir contains data of earlier versions. A JSON file beside each describes its content. There is also a
 // program that uses the public packages.
 const releasedDir = "testdata/released"
+
+// recordedDataDir matches the data directory that a release had when it was recorded.
+var recordedDataDir = regexp.MustCompile(`/tmp/tmp\.\w+/data\b`)
 
 // fixture is a data directory or a set of snapshots, as described in its JSON file.
 type fixture struct {
@@ -127,6 +131,7 @@ func (f *fixture) open(t *testing.T, dir string, alone func([]string) []string, 
 		question := strings.TrimSuffix(filepath.Base(path), ".json")
 		then, err := os.ReadFile(path)
 		harness.FailOn(t, err)
+		then = recordedDataDir.ReplaceAllLiteral(then, []byte(c.Node.DataDir()))
 		now := c.Must(append(strings.Fields(question), "-o", "json")...)
 		if question == "task history" { // in one hour of each night, the schedule of the fixture starts a run
 			now = runsBefore(t, now, started)
