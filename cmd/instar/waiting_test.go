@@ -20,7 +20,7 @@ var doneAtOnce = []string{
 	"source delete", "source pause", "task pause", "task resume", "token create", "token revoke", "volume remove",
 	"volume rename", "volume snapshot remove", "vulnerabilities accept", "vulnerabilities deadlines",
 	"vulnerabilities not-affected", "vulnerabilities reopen",
-	"backup cancel", "backup init", "backup resume", "backup schedule",
+	"backup cancel", "backup init", "backup resume", "backup schedule", "target accept", "target give-up",
 }
 
 // I13: a command that changes something is done when it returns, or it can wait. A new one uses follow.Work.
