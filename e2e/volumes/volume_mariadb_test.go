@@ -33,7 +33,7 @@ func movesMariaDB(r *harness.Replicated) {
 	db := deployMariaDB(r)
 	r.AwaitCopies()
 	for i := range r.Names {
-		volumedirtest.Throttle(r.T, os.Getpid(), r.Volumes(i, ""), 4<<20)
+		volumedirtest.Throttle(r.T, os.Getpid(), r.Volumes(i, ""), 10<<20)
 	}
 
 	ctx, cancel := context.WithCancel(r.Ctx)
