@@ -135,7 +135,7 @@ func (s *site) restore(repository, password string) {
 	s.Helper()
 	code, out := s.Instar("backup", "restore", "-all", "-yes", "-repository", repository, "-password-file", password)
 	s.Log(out)
-	if code != 0 && code != 1 || !strings.Contains(out, "instar target resume") {
+	if code != 1 || !strings.Contains(out, "instar target resume") {
 		s.Fatalf("the restore has exit code %d, or does not name the resume", code)
 	}
 }
