@@ -75,9 +75,8 @@ func (d *badDay) moveOnSlowDisks() {
 		finish()
 	}
 
-	for _, node := range []int{d.home, d.to} {
-		defer volumedirtest.Throttle(d.T, os.Getpid(), d.Volumes(node, ""), 2<<20)()
-	}
+	defer volumedirtest.Throttle(d.T, os.Getpid(), d.Volumes(d.home, ""), 2<<20)()
+	defer volumedirtest.Throttle(d.T, os.Getpid(), d.Volumes(d.to, ""), 2<<20)()
 	moveExactly(d.Replicated, d.to)
 }
 

@@ -23,7 +23,9 @@ func TestDifferenceStaysUntilAnOperatorFindsNone(t *testing.T) {
 		report := func(node string, result core.VolumeComparison, hasProblem bool) {
 			t.Helper()
 			<-time.After(time.Minute)
-			c.put(func(tx *state.Tx) { state.ReportComparison(tx, &core.VolumeReplica{Service: "db", Node: node}, &result) })
+			c.put(func(tx *state.Tx) {
+				state.ReportComparison(tx, &core.VolumeReplica{Service: "db", Node: node}, &result)
+			})
 
 			vol, _ := state.Volumes.Get(c.state.View(), "db/data")
 			replica, _ := state.VolumeReplicas.Get(c.state.View(), "db/"+node)

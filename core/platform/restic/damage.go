@@ -43,7 +43,7 @@ func (d *Damage) note(message []byte) {
 	if found := lostPack.FindStringSubmatch(line); found != nil {
 		d.lost = append(d.lost, found[1])
 	}
-	if found := lostBlob.FindStringSubmatch(line); found != nil && found[1] != d.lastTree {
+	if found := lostBlob.FindStringSubmatch(line); len(found) > 0 && found[1] != d.lastTree {
 		d.lastTree, d.blobs = found[1], append(d.blobs, found[2])
 	}
 }
@@ -70,7 +70,7 @@ func (r *Repository) DamagedSnapshots(ctx context.Context, d Damage) (ids []stri
 
 func (r *Repository) findSnapshots(ctx context.Context, flag string, wanted []string) (ids []string, err error) {
 	collect := func(line []byte) {
-		if found := foundIn.FindSubmatch(line); found != nil && !slices.Contains(ids, string(found[1])) {
+		if found := foundIn.FindSubmatch(line); len(found) > 0 && !slices.Contains(ids, string(found[1])) {
 			ids = append(ids, string(found[1]))
 		}
 	}

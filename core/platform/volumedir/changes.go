@@ -28,7 +28,7 @@ func ListChanges(ctx context.Context, dir string, since Mark, changed func(path 
 			if isOld && !isNoted(since.Noted, unsettledID(stat)) {
 				return nil
 			}
-			next.noteUnsettled(e, stat)
+			noteUnsettled(&next, e, stat)
 			return changed(e.path)
 		}
 		return nil
@@ -41,7 +41,7 @@ func ListChanges(ctx context.Context, dir string, since Mark, changed func(path 
 }
 
 // noteUnsettled lets the next ListChanges name a file again, if its ctime would hide a write.
-func (m *Mark) noteUnsettled(e entry, stat *syscall.Stat_t) {
+func noteUnsettled(m *Mark, e entry, stat *syscall.Stat_t) {
 	if !m.isAfter(stat) {
 		return
 	}
