@@ -19,7 +19,7 @@ type computeClient struct {
 // NewCompute returns a client of the compute driver at the other end of conn.
 func NewCompute(conn grpc.ClientConnInterface) sdk.Compute {
 	return &computeClient{
-		driverClient{driverv1.NewDriverServiceClient(conn)},
+		newDriverClient(conn),
 		driverv1.NewComputeServiceClient(conn),
 		driverv1.NewContainerServiceClient(conn),
 	}

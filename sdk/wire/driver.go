@@ -18,6 +18,11 @@ import (
 // driverClient implements sdk.Driver. The clients of all kinds embed it.
 type driverClient struct {
 	driver driverv1.DriverServiceClient
+	target driverv1.TargetServiceClient
+}
+
+func newDriverClient(conn grpc.ClientConnInterface) driverClient {
+	return driverClient{driverv1.NewDriverServiceClient(conn), driverv1.NewTargetServiceClient(conn)}
 }
 
 var _ sdk.Driver = driverClient{}
@@ -48,7 +53,7 @@ func (c driverClient) RemoveTarget(ctx context.Context) error {
 
 // CheckTarget implements sdk.TargetChecker. The error is Unsupported if the driver does not.
 func (c driverClient) CheckTarget(ctx context.Context, config json.RawMessage) error {
-	_, err := c.driver.CheckTarget(ctx, &driverv1.CheckTargetRequest{Config: config})
+	_, err := c.target.CheckTarget(ctx, &driverv1.CheckTargetRequest{Config: config})
 	return fromStatus(ctx, err)
 }
 
@@ -88,6 +93,7 @@ func drain[M any](
 // driverServer serves the methods of sdk.Driver for all kinds.
 type driverServer struct {
 	driverv1.UnimplementedDriverServiceServer
+	driverv1.UnimplementedTargetServiceServer
 	impl sdk.Driver
 }
 
@@ -120,7 +126,7 @@ func (s *driverServer) RemoveTarget(
 	return &driverv1.RemoveTargetResponse{}, toStatus(ctx, remover.RemoveTarget(ctx))
 }
 
-// CheckTarget answers driverv1.DriverService.
+// CheckTarget answers driverv1.TargetService.
 func (s *driverServer) CheckTarget(
 	ctx context.Context, req *driverv1.CheckTargetRequest,
 ) (*driverv1.CheckTargetResponse, error) {

@@ -16,7 +16,7 @@ type metricsClient struct {
 
 // NewMetrics returns a client of the metrics driver at the other end of conn.
 func NewMetrics(conn grpc.ClientConnInterface) sdk.Metrics {
-	return &metricsClient{driverClient{driverv1.NewDriverServiceClient(conn)}, driverv1.NewMetricsServiceClient(conn)}
+	return &metricsClient{newDriverClient(conn), driverv1.NewMetricsServiceClient(conn)}
 }
 
 // Query implements sdk.Metrics.

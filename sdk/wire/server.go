@@ -45,6 +45,7 @@ func Register(server grpc.ServiceRegistrar, driver sdk.Driver) error {
 		return fmt.Errorf("%T implements none of sdk.Compute, sdk.Traffic and sdk.Metrics", driver)
 	}
 	driverv1.RegisterDriverServiceServer(server, &driverServer{impl: driver})
+	driverv1.RegisterTargetServiceServer(server, &driverServer{impl: driver})
 	return nil
 }
 

@@ -19,7 +19,7 @@ type trafficClient struct {
 
 // NewTraffic returns a client of the traffic driver at the other end of conn.
 func NewTraffic(conn grpc.ClientConnInterface) sdk.Traffic {
-	return &trafficClient{driverClient{driverv1.NewDriverServiceClient(conn)}, driverv1.NewTrafficServiceClient(conn)}
+	return &trafficClient{newDriverClient(conn), driverv1.NewTrafficServiceClient(conn)}
 }
 
 // Apply implements sdk.Traffic.

@@ -1077,12 +1077,13 @@ const file_instar_driver_v1_driver_proto_rawDesc = "" +
 	"\x16ERROR_CODE_UNAVAILABLE\x10\x03\x12\x1d\n" +
 	"\x19ERROR_CODE_INVALID_CONFIG\x10\x04\x12\x1a\n" +
 	"\x16ERROR_CODE_UNSUPPORTED\x10\x05\x12\x17\n" +
-	"\x13ERROR_CODE_INTERNAL\x10\x062\xbf\x03\n" +
+	"\x13ERROR_CODE_INTERNAL\x10\x062\xe3\x02\n" +
 	"\rDriverService\x12Q\n" +
 	"\bDescribe\x12!.instar.driver.v1.DescribeRequest\x1a\".instar.driver.v1.DescribeResponse\x12T\n" +
 	"\tConfigure\x12\".instar.driver.v1.ConfigureRequest\x1a#.instar.driver.v1.ConfigureResponse\x12J\n" +
 	"\x05Probe\x12\x1e.instar.driver.v1.ProbeRequest\x1a\x1f.instar.driver.v1.ProbeResponse0\x01\x12]\n" +
-	"\fRemoveTarget\x12%.instar.driver.v1.RemoveTargetRequest\x1a&.instar.driver.v1.RemoveTargetResponse\x12Z\n" +
+	"\fRemoveTarget\x12%.instar.driver.v1.RemoveTargetRequest\x1a&.instar.driver.v1.RemoveTargetResponse2k\n" +
+	"\rTargetService\x12Z\n" +
 	"\vCheckTarget\x12$.instar.driver.v1.CheckTargetRequest\x1a%.instar.driver.v1.CheckTargetResponseB7Z5github.com/instarhq/instar/sdk/wire/driverv1;driverv1b\x06proto3"
 
 var (
@@ -1132,12 +1133,12 @@ var file_instar_driver_v1_driver_proto_depIdxs = []int32{
 	7,  // 9: instar.driver.v1.DriverService.Configure:input_type -> instar.driver.v1.ConfigureRequest
 	13, // 10: instar.driver.v1.DriverService.Probe:input_type -> instar.driver.v1.ProbeRequest
 	9,  // 11: instar.driver.v1.DriverService.RemoveTarget:input_type -> instar.driver.v1.RemoveTargetRequest
-	11, // 12: instar.driver.v1.DriverService.CheckTarget:input_type -> instar.driver.v1.CheckTargetRequest
+	11, // 12: instar.driver.v1.TargetService.CheckTarget:input_type -> instar.driver.v1.CheckTargetRequest
 	5,  // 13: instar.driver.v1.DriverService.Describe:output_type -> instar.driver.v1.DescribeResponse
 	8,  // 14: instar.driver.v1.DriverService.Configure:output_type -> instar.driver.v1.ConfigureResponse
 	14, // 15: instar.driver.v1.DriverService.Probe:output_type -> instar.driver.v1.ProbeResponse
 	10, // 16: instar.driver.v1.DriverService.RemoveTarget:output_type -> instar.driver.v1.RemoveTargetResponse
-	12, // 17: instar.driver.v1.DriverService.CheckTarget:output_type -> instar.driver.v1.CheckTargetResponse
+	12, // 17: instar.driver.v1.TargetService.CheckTarget:output_type -> instar.driver.v1.CheckTargetResponse
 	13, // [13:18] is the sub-list for method output_type
 	8,  // [8:13] is the sub-list for method input_type
 	8,  // [8:8] is the sub-list for extension type_name
@@ -1158,7 +1159,7 @@ func file_instar_driver_v1_driver_proto_init() {
 			NumEnums:      3,
 			NumMessages:   14,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_instar_driver_v1_driver_proto_goTypes,
 		DependencyIndexes: file_instar_driver_v1_driver_proto_depIdxs,

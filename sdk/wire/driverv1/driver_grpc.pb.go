@@ -34,7 +34,6 @@ const (
 	DriverService_Configure_FullMethodName    = "/instar.driver.v1.DriverService/Configure"
 	DriverService_Probe_FullMethodName        = "/instar.driver.v1.DriverService/Probe"
 	DriverService_RemoveTarget_FullMethodName = "/instar.driver.v1.DriverService/RemoveTarget"
-	DriverService_CheckTarget_FullMethodName  = "/instar.driver.v1.DriverService/CheckTarget"
 )
 
 // DriverServiceClient is the client API for DriverService service.
@@ -74,11 +73,6 @@ type DriverServiceClient interface {
 	//
 	// Errors: UNSUPPORTED without the capability.
 	RemoveTarget(ctx context.Context, in *RemoveTargetRequest, opts ...grpc.CallOption) (*RemoveTargetResponse, error)
-	// CheckTarget refuses a configuration that Configure would refuse, for `instard validate`. It works without
-	// Configure, changes nothing, and does not call the backend. It is optional, and needs no capability. Limit: 30 s.
-	//
-	// Errors: INVALID_CONFIG at the attribute; UNSUPPORTED, or gRPC's UNIMPLEMENTED, if only the schema can be checked.
-	CheckTarget(ctx context.Context, in *CheckTargetRequest, opts ...grpc.CallOption) (*CheckTargetResponse, error)
 }
 
 type driverServiceClient struct {
@@ -138,16 +132,6 @@ func (c *driverServiceClient) RemoveTarget(ctx context.Context, in *RemoveTarget
 	return out, nil
 }
 
-func (c *driverServiceClient) CheckTarget(ctx context.Context, in *CheckTargetRequest, opts ...grpc.CallOption) (*CheckTargetResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(CheckTargetResponse)
-	err := c.cc.Invoke(ctx, DriverService_CheckTarget_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 // DriverServiceServer is the server API for DriverService service.
 // All implementations must embed UnimplementedDriverServiceServer
 // for forward compatibility.
@@ -185,11 +169,6 @@ type DriverServiceServer interface {
 	//
 	// Errors: UNSUPPORTED without the capability.
 	RemoveTarget(context.Context, *RemoveTargetRequest) (*RemoveTargetResponse, error)
-	// CheckTarget refuses a configuration that Configure would refuse, for `instard validate`. It works without
-	// Configure, changes nothing, and does not call the backend. It is optional, and needs no capability. Limit: 30 s.
-	//
-	// Errors: INVALID_CONFIG at the attribute; UNSUPPORTED, or gRPC's UNIMPLEMENTED, if only the schema can be checked.
-	CheckTarget(context.Context, *CheckTargetRequest) (*CheckTargetResponse, error)
 	mustEmbedUnimplementedDriverServiceServer()
 }
 
@@ -211,9 +190,6 @@ func (UnimplementedDriverServiceServer) Probe(*ProbeRequest, grpc.ServerStreamin
 }
 func (UnimplementedDriverServiceServer) RemoveTarget(context.Context, *RemoveTargetRequest) (*RemoveTargetResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveTarget not implemented")
-}
-func (UnimplementedDriverServiceServer) CheckTarget(context.Context, *CheckTargetRequest) (*CheckTargetResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method CheckTarget not implemented")
 }
 func (UnimplementedDriverServiceServer) mustEmbedUnimplementedDriverServiceServer() {}
 func (UnimplementedDriverServiceServer) testEmbeddedByValue()                       {}
@@ -301,24 +277,6 @@ func _DriverService_RemoveTarget_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
-func _DriverService_CheckTarget_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(CheckTargetRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(DriverServiceServer).CheckTarget(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: DriverService_CheckTarget_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(DriverServiceServer).CheckTarget(ctx, req.(*CheckTargetRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 // DriverService_ServiceDesc is the grpc.ServiceDesc for DriverService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -338,10 +296,6 @@ var DriverService_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "RemoveTarget",
 			Handler:    _DriverService_RemoveTarget_Handler,
 		},
-		{
-			MethodName: "CheckTarget",
-			Handler:    _DriverService_CheckTarget_Handler,
-		},
 	},
 	Streams: []grpc.StreamDesc{
 		{
@@ -350,5 +304,119 @@ var DriverService_ServiceDesc = grpc.ServiceDesc{
 			ServerStreams: true,
 		},
 	},
+	Metadata: "instar/driver/v1/driver.proto",
+}
+
+const (
+	TargetService_CheckTarget_FullMethodName = "/instar.driver.v1.TargetService/CheckTarget"
+)
+
+// TargetServiceClient is the client API for TargetService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// A driver of any kind may serve TargetService, too.
+type TargetServiceClient interface {
+	// CheckTarget refuses a configuration that Configure would refuse, for `instard validate`. It works without
+	// Configure, changes nothing, and does not call the backend. It is optional, and needs no capability. Limit: 30 s.
+	//
+	// Errors: INVALID_CONFIG at the attribute; UNSUPPORTED, or gRPC's UNIMPLEMENTED, if only the schema can be checked.
+	CheckTarget(ctx context.Context, in *CheckTargetRequest, opts ...grpc.CallOption) (*CheckTargetResponse, error)
+}
+
+type targetServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewTargetServiceClient(cc grpc.ClientConnInterface) TargetServiceClient {
+	return &targetServiceClient{cc}
+}
+
+func (c *targetServiceClient) CheckTarget(ctx context.Context, in *CheckTargetRequest, opts ...grpc.CallOption) (*CheckTargetResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckTargetResponse)
+	err := c.cc.Invoke(ctx, TargetService_CheckTarget_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// TargetServiceServer is the server API for TargetService service.
+// All implementations must embed UnimplementedTargetServiceServer
+// for forward compatibility.
+//
+// A driver of any kind may serve TargetService, too.
+type TargetServiceServer interface {
+	// CheckTarget refuses a configuration that Configure would refuse, for `instard validate`. It works without
+	// Configure, changes nothing, and does not call the backend. It is optional, and needs no capability. Limit: 30 s.
+	//
+	// Errors: INVALID_CONFIG at the attribute; UNSUPPORTED, or gRPC's UNIMPLEMENTED, if only the schema can be checked.
+	CheckTarget(context.Context, *CheckTargetRequest) (*CheckTargetResponse, error)
+	mustEmbedUnimplementedTargetServiceServer()
+}
+
+// UnimplementedTargetServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedTargetServiceServer struct{}
+
+func (UnimplementedTargetServiceServer) CheckTarget(context.Context, *CheckTargetRequest) (*CheckTargetResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckTarget not implemented")
+}
+func (UnimplementedTargetServiceServer) mustEmbedUnimplementedTargetServiceServer() {}
+func (UnimplementedTargetServiceServer) testEmbeddedByValue()                       {}
+
+// UnsafeTargetServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to TargetServiceServer will
+// result in compilation errors.
+type UnsafeTargetServiceServer interface {
+	mustEmbedUnimplementedTargetServiceServer()
+}
+
+func RegisterTargetServiceServer(s grpc.ServiceRegistrar, srv TargetServiceServer) {
+	// If the following call panics, it indicates UnimplementedTargetServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&TargetService_ServiceDesc, srv)
+}
+
+func _TargetService_CheckTarget_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckTargetRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TargetServiceServer).CheckTarget(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TargetService_CheckTarget_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TargetServiceServer).CheckTarget(ctx, req.(*CheckTargetRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// TargetService_ServiceDesc is the grpc.ServiceDesc for TargetService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var TargetService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "instar.driver.v1.TargetService",
+	HandlerType: (*TargetServiceServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "CheckTarget",
+			Handler:    _TargetService_CheckTarget_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
 	Metadata: "instar/driver/v1/driver.proto",
 }
