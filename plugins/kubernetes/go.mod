@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/distribution/reference v0.6.0
-	github.com/instarhq/instar/sdk v0.0.0-20261231191100-9eae81c88ccc
+	github.com/instarhq/instar/sdk v0.0.0-20261231213447-f22822477a20
 	github.com/zclconf/go-cty v1.20.0
 	k8s.io/apimachinery v0.37.1
 	oras.land/oras-go/v2 v2.7.1
