@@ -85,6 +85,10 @@ func (d Dir) FetchSource(f SourceFetch) error {
 		return err
 	}
 	defer work.close()
+
+	if err := os.MkdirAll(work.path(workFetching), 0o700); err != nil {
+		return err
+	}
 	if err := f.Fill(work.path(workFetching)); err != nil {
 		return err
 	}

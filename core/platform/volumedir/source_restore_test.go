@@ -60,7 +60,7 @@ func (s *restoredSource) fetch(mayUseParent bool, failure error) error {
 	return s.dir.FetchSource(SourceFetch{
 		Transfer: "job", Source: s.source, MayUseParent: mayUseParent, Directory: "saved",
 		Fill: func(dir string) error {
-			s.shell("mkdir -p " + dir + "/saved; cd " + dir + "/saved; echo new >a; echo new >b; chmod 2750 .")
+			s.shell("cd " + dir + " || exit; mkdir saved; cd saved; echo new >a; echo new >b; chmod 2750 .")
 			return failure
 		},
 	})
