@@ -25,6 +25,22 @@ type Risk struct {
 	// Next is what instar does by itself, and NextAt is when; zero: now, or not known.
 	Next   string    `json:"next,omitempty"`
 	NextAt time.Time `json:"next_at,omitzero"`
+	// CausedBy names the problem of the same list from which this one follows; zero: none. That one has no CausedBy.
+	CausedBy ProblemRef `json:"caused_by,omitzero"`
+}
+
+// ProblemRef names the problem that has these values.
+type ProblemRef struct {
+	Code    ProblemCode `json:"code"`
+	Service string      `json:"service,omitempty"`
+	Node    string      `json:"node,omitempty"`
+	Host    string      `json:"host,omitempty"`
+	Subject string      `json:"subject,omitempty"`
+}
+
+// Ref returns what the effects of a problem have as CausedBy.
+func (r *Risk) Ref() ProblemRef {
+	return ProblemRef{Code: r.Code, Service: r.Service, Node: r.Node, Host: r.Host, Subject: r.Subject}
 }
 
 // Key identifies a problem while its words and its severity change.
@@ -106,6 +122,7 @@ const (
 	ProblemCopyUnverified   ProblemCode = "copy_unverified"
 	ProblemArtifactCopies   ProblemCode = "artifact_copies"
 	ProblemFailover         ProblemCode = "failover"
+	ProblemWritesLost       ProblemCode = "writes_lost"
 	ProblemNoFailover       ProblemCode = "no_failover"
 	ProblemNoBackup         ProblemCode = "no_backup"
 	ProblemBackupFails      ProblemCode = "backup_fails"

@@ -207,6 +207,7 @@ const (
 	VerbVolumeFailedOver     Verb = "volume.failover.done"
 	VerbVolumeFailover       Verb = "volume.failover"
 	VerbVolumeForget         Verb = "volume.forget"
+	VerbVolumeLossAccept     Verb = "volume.loss.accept"
 	VerbVolumeMove           Verb = "volume.move"
 	VerbVolumeMoveCancel     Verb = "volume.move.cancel"
 	VerbVolumeMoved          Verb = "volume.moved"

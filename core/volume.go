@@ -103,6 +103,8 @@ type Volume struct {
 	// Differed is the last comparison in which a copy of its group has differed. It stays until an operator has requested
 	// one that finds nothing. Since level 12.
 	Differed *VolumeComparison `json:"differed,omitempty"`
+	// Lost is set from an automatic failover until an operator accepts its loss. Since level 12.
+	Lost *VolumeLosses `json:"lost,omitempty"`
 }
 
 // VolumeHistory has the earlier names of a volume, the oldest first. The data is under one of them until its node has
