@@ -160,6 +160,9 @@ type Instance struct {
 	// LoopbackPorts names the ports at which the program listens only on its own loopback interface, so that nothing
 	// reaches it. Only Inspect needs to set it.
 	LoopbackPorts []string
+	// WaitsFor says what a slow Create waits for, such as "an address from DHCP". The daemon shows it after the words
+	// "waits for", and stores each change, so it must not count time. Only Inspect needs to set it, in StateCreating.
+	WaitsFor string
 }
 
 // Drift has the changes of a running instance or of a route that instar did not make. A drifted instance serves until

@@ -270,7 +270,7 @@ func instanceToWire(i sdk.Instance) *driverv1.Instance {
 		Id: i.ID, Cluster: i.Cluster, Generation: i.Generation, Service: i.Service,
 		Revision: int64(i.Revision), RevisionDigest: i.RevisionDigest, State: instanceStates.toWire(i.State),
 		Addresses: i.Addresses, Fingerprint: i.Fingerprint, Created: timeToWire(i.Created), Cgroup: i.Cgroup, Ip: i.IP,
-		LoopbackPorts: i.LoopbackPorts,
+		LoopbackPorts: i.LoopbackPorts, WaitsFor: text(i.WaitsFor),
 	}
 	if i.Exit != nil {
 		w.Exit = &driverv1.Exit{
@@ -292,7 +292,7 @@ func instanceFromWire(w *driverv1.Instance) sdk.Instance {
 		ID: w.GetId(), Cluster: w.GetCluster(), Generation: w.GetGeneration(), Service: w.GetService(),
 		Revision: int(w.GetRevision()), RevisionDigest: w.GetRevisionDigest(), State: instanceStates.fromWire(w.GetState()),
 		Addresses: w.GetAddresses(), Fingerprint: w.GetFingerprint(), Created: timeFromWire(w.GetCreated()),
-		Cgroup: w.GetCgroup(), IP: w.GetIp(), LoopbackPorts: w.GetLoopbackPorts(),
+		Cgroup: w.GetCgroup(), IP: w.GetIp(), LoopbackPorts: w.GetLoopbackPorts(), WaitsFor: w.GetWaitsFor(),
 	}
 	if e := w.GetExit(); e != nil {
 		i.Exit = &sdk.Exit{

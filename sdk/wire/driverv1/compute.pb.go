@@ -554,6 +554,9 @@ type Instance struct {
 	// The names of the ports at which the program listens only on its own loopback interface, so that nothing reaches it.
 	// Only Inspect needs to set it.
 	LoopbackPorts []string `protobuf:"bytes,15,rep,name=loopback_ports,json=loopbackPorts,proto3" json:"loopback_ports,omitempty"`
+	// What a slow Create waits for, such as "an address from DHCP". The daemon shows it after the words "waits for", and
+	// stores each change, so it must not count time. Only Inspect needs to set it, in state CREATING.
+	WaitsFor      string `protobuf:"bytes,16,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -691,6 +694,13 @@ func (x *Instance) GetLoopbackPorts() []string {
 		return x.LoopbackPorts
 	}
 	return nil
+}
+
+func (x *Instance) GetWaitsFor() string {
+	if x != nil {
+		return x.WaitsFor
+	}
+	return ""
 }
 
 // Drift has the changes of an instance since Create. The instance serves until its replacement does.
@@ -3354,7 +3364,7 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\x06signal\x18\x02 \x01(\tR\x06signal\x12\x10\n" +
 	"\x03oom\x18\x03 \x01(\bR\x03oom\x12\x18\n" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x12*\n" +
-	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\xf3\x04\n" +
+	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\x90\x05\n" +
 	"\bInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1e\n" +
@@ -3373,7 +3383,8 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\x05drift\x18\f \x01(\v2\x17.instar.driver.v1.DriftR\x05drift\x12\x16\n" +
 	"\x06cgroup\x18\r \x01(\tR\x06cgroup\x12\x0e\n" +
 	"\x02ip\x18\x0e \x01(\tR\x02ip\x12%\n" +
-	"\x0eloopback_ports\x18\x0f \x03(\tR\rloopbackPorts\x1a<\n" +
+	"\x0eloopback_ports\x18\x0f \x03(\tR\rloopbackPorts\x12\x1b\n" +
+	"\twaits_for\x18\x10 \x01(\tR\bwaitsFor\x1a<\n" +
 	"\x0eAddressesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"k\n" +
