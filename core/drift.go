@@ -12,6 +12,8 @@ type Drift struct {
 	Since   time.Time `json:"since"`   // when it changed, or was found to have changed
 	// Urgent: the backend will end the instance soon, so its replacement cannot wait.
 	Urgent bool `json:"urgent,omitempty"`
+	// Stopping: the backend has begun to end it, so it leaves its routes if another instance serves. Since level 12.
+	Stopping bool `json:"stopping,omitempty"`
 }
 
 // DriftCause is one cause of drift of a service's instances.

@@ -135,6 +135,14 @@ type InstanceStatus struct {
 	IP string `json:"ip,omitempty"`
 	// LoopbackPort names a port whose check passes only because of HealthCheck.AllowLoopback. Since level 11.
 	LoopbackPort string `json:"loopback_port,omitempty"`
+	// Zone is the part of its backend that fails together; empty: unknown. This and the next fields: since level 12.
+	Zone string `json:"zone,omitempty"`
+	// Unreached: its checks fail because they do not get through to it. So it may still serve.
+	Unreached bool `json:"unreached,omitempty"`
+	// Uncompared says why its driver cannot tell whether it has drifted.
+	Uncompared string `json:"uncompared,omitempty"`
+	// Obstacle says why its backend could not start an instance of its revision now.
+	Obstacle string `json:"obstacle,omitempty"`
 }
 
 // Exit is the result of a task's command.

@@ -103,6 +103,9 @@ type Unsupported struct {
 	Locks  string `json:"locks,omitempty"`  // on files of shared volumes
 	// Projects is about a private network for each project.
 	Projects string `json:"projects,omitempty"`
+	Usage    string `json:"usage,omitempty"`    // of CPU and memory
+	Secrets  string `json:"secrets,omitempty"`  // for instances
+	Loopback string `json:"loopback,omitempty"` // endpoints on the loopback interface of a node
 }
 
 // Unlimited has, for each resource that a target cannot limit, the reason and the solution. Empty: limits are enforced.

@@ -93,6 +93,8 @@ const (
 	ProblemMisplaced           ProblemCode = "misplaced"
 	ProblemLimitNotEnforced    ProblemCode = "limit_not_enforced"
 	ProblemMetricsUnread       ProblemCode = "metrics_unread"
+	ProblemUnobserved          ProblemCode = "unobserved"
+	ProblemIrreplaceable       ProblemCode = "irreplaceable"
 	ProblemTaskFailed          ProblemCode = "task_failed"
 	ProblemTaskMissed          ProblemCode = "task_missed"
 	ProblemTaskPaused          ProblemCode = "task_paused"

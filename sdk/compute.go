@@ -33,7 +33,8 @@ type Compute interface {
 	// Logs reads an instance's output, oldest line first. With Follow it continues until ctx ends or the instance is
 	// destroyed.
 	Logs(ctx context.Context, id string, opts LogOptions, line func(LogLine) error) error
-	// Usage reports the resource usage of all running instances every interval, until ctx ends.
+	// Usage reports the resource usage of all running instances every interval, until ctx ends. An instance whose CPU
+	// time is unknown has no sample. If nothing can be measured, Usage fails, and the status shows the error.
 	Usage(ctx context.Context, interval time.Duration, report func([]Usage) error) error
 	// Prune removes the fetched artifacts that no instance uses and whose digest is not in keep. It returns the number
 	// of freed bytes.
@@ -85,6 +86,11 @@ type InstanceSpec struct {
 	// DNS is the IPv4 address of the instance's name server; empty: that of the backend. Like Hosts, it works only through
 	// the network stack of the node. Only with CapProjects.
 	DNS string
+	// Checks are the health checks of the service; a task has none. A driver with CapReadiness may pass them to its
+	// backend.
+	Checks []HealthCheck
+	// Overlaps: other instances of the service may serve at the same time, if only during a rollout.
+	Overlaps bool
 }
 
 // Port is a port that the instance listens on. In Config and Env the driver replaces ${port.NAME} by the port's number
@@ -163,6 +169,11 @@ type Instance struct {
 	// WaitsFor says what a slow Create waits for, such as "an address from DHCP". The daemon shows it after the words
 	// "waits for", and stores each change, so it must not count time. Only Inspect needs to set it, in StateCreating.
 	WaitsFor string
+	// Zone names the part of the backend that fails together, such as an availability zone; empty: unknown. Scaling in
+	// keeps the zones.
+	Zone string
+	// Readiness is nil if the backend does not check the instance. Only with CapReadiness.
+	Readiness *Readiness
 }
 
 // Drift has the changes of a running instance or of a route that instar did not make. A drifted instance serves until
@@ -175,6 +186,11 @@ type Drift struct {
 	// Urgent: the backend will end the instance soon, as after a spot notice. It is replaced at once, also during a
 	// rollout.
 	Urgent bool
+	// Stopping, with Urgent: the backend has begun to end the instance, as in an eviction. It leaves its routes at once if
+	// another one serves.
+	Stopping bool
+	// Unknown says why the driver cannot compare the instance now. Changes then has what it knew before.
+	Unknown string
 }
 
 // FingerprintLost is the fingerprint of a running instance whose definition the driver has lost. It can be listed and
@@ -210,5 +226,6 @@ type Usage struct {
 	ID       string
 	At       time.Time
 	CPUNanos uint64 // CPU time used since the instance's start, in nanoseconds
-	Memory   int64  // bytes resident now
+	Memory   int64  // bytes resident now; 0: unknown
+	NoMemory string // why Memory is unknown, and what to do
 }

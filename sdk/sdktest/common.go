@@ -176,13 +176,14 @@ var (
 	capabilitiesOf  = map[sdk.Kind][]sdk.Capability{
 		sdk.KindCompute: {
 			sdk.CapTargetRemoval, sdk.CapLogs, sdk.CapUsage, sdk.CapArtifacts, sdk.CapContents, sdk.CapEvidence,
+			sdk.CapObstacles, sdk.CapReadiness, sdk.CapRecipes,
 			sdk.CapVersions, sdk.CapCheck, sdk.CapCommand, sdk.CapHealthCommand, sdk.CapExpandMounts, sdk.CapTerminal,
 			sdk.CapSecrets, sdk.CapVolumes, sdk.CapEngineVolumes, sdk.CapHosts, sdk.CapFreeze, sdk.CapOrigins,
 			sdk.CapProjects, sdk.CapImages, sdk.CapFindVolumes, sdk.CapExec,
 		},
 		sdk.KindTraffic: {
 			sdk.CapTargetRemoval, sdk.CapHold, sdk.CapHTTP, sdk.CapTCP, sdk.CapTLS, sdk.CapTLSChallenge,
-			sdk.CapLatencies, sdk.CapSticky,
+			sdk.CapLatencies, sdk.CapSticky, sdk.CapRouteCheck,
 			sdk.CapWildcardHosts, sdk.CapAllow, sdk.CapRateLimit, sdk.CapRedirect, sdk.CapExactRedirect,
 			sdk.CapMaintenance, sdk.CapBasicAuth,
 			sdk.CapForwardAuth, sdk.CapStripPrefix, sdk.CapHeaders, sdk.CapCompress, sdk.CapPages, sdk.CapProxyProtocol,

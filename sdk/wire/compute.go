@@ -14,6 +14,7 @@ type computeClient struct {
 	driverClient
 	compute   driverv1.ComputeServiceClient
 	container driverv1.ContainerServiceClient
+	obstacle  driverv1.ObstacleServiceClient
 }
 
 // NewCompute returns a client of the compute driver at the other end of conn.
@@ -22,6 +23,7 @@ func NewCompute(conn grpc.ClientConnInterface) sdk.Compute {
 		newDriverClient(conn),
 		driverv1.NewComputeServiceClient(conn),
 		driverv1.NewContainerServiceClient(conn),
+		driverv1.NewObstacleServiceClient(conn),
 	}
 }
 
@@ -123,6 +125,7 @@ func (c *computeClient) Prune(ctx context.Context, keep []string) (int64, error)
 type computeServer struct {
 	driverv1.UnimplementedComputeServiceServer
 	driverv1.UnimplementedContainerServiceServer
+	driverv1.UnimplementedObstacleServiceServer
 	impl sdk.Compute
 }
 
@@ -234,7 +237,7 @@ func specToWire(s sdk.InstanceSpec) *driverv1.CreateRequest {
 			return &driverv1.Mount{Path: m.Path, Data: m.Data, Mode: m.Mode, Secret: m.Secret, Expand: m.Expand}
 		}),
 		Grace: durationToWire(s.Grace), Command: s.Command, Terminal: s.Terminal, Secrets: s.Secrets, Hosts: s.Hosts,
-		Project: s.Project, Dns: s.DNS,
+		Project: s.Project, Dns: s.DNS, Checks: each(s.Checks, checkToWire), Overlaps: s.Overlaps,
 		Volumes: each(s.Volumes, func(v sdk.Volume) *driverv1.Volume {
 			return &driverv1.Volume{Path: v.Path, Source: v.Source, ReadOnly: v.ReadOnly, Own: v.Own, Managed: v.Managed}
 		}),
@@ -257,6 +260,7 @@ func specFromWire(s *driverv1.CreateRequest) sdk.InstanceSpec {
 		}),
 		Grace: s.GetGrace().AsDuration(), Command: s.GetCommand(), Terminal: s.GetTerminal(), Secrets: s.GetSecrets(),
 		Hosts: s.GetHosts(), Project: s.GetProject(), DNS: s.GetDns(),
+		Checks: each(s.GetChecks(), checkFromWire), Overlaps: s.GetOverlaps(),
 		Volumes: each(s.GetVolumes(), func(v *driverv1.Volume) sdk.Volume {
 			return sdk.Volume{
 				Path: v.GetPath(), Source: v.GetSource(), ReadOnly: v.GetReadOnly(), Own: v.GetOwn(), Managed: v.GetManaged(),
@@ -271,6 +275,7 @@ func instanceToWire(i sdk.Instance) *driverv1.Instance {
 		Revision: int64(i.Revision), RevisionDigest: i.RevisionDigest, State: instanceStates.toWire(i.State),
 		Addresses: i.Addresses, Fingerprint: i.Fingerprint, Created: timeToWire(i.Created), Cgroup: i.Cgroup, Ip: i.IP,
 		LoopbackPorts: i.LoopbackPorts, WaitsFor: text(i.WaitsFor),
+		Zone: text(i.Zone), Readiness: readinessToWire(i.Readiness),
 	}
 	if i.Exit != nil {
 		w.Exit = &driverv1.Exit{
@@ -280,6 +285,7 @@ func instanceToWire(i sdk.Instance) *driverv1.Instance {
 	}
 	if i.Drift != nil {
 		w.Drift = &driverv1.Drift{Since: timeToWire(i.Drift.Since), Urgent: i.Drift.Urgent}
+		w.Drift.Stopping, w.Drift.Unknown = i.Drift.Stopping, text(i.Drift.Unknown)
 		for _, change := range i.Drift.Changes {
 			w.Drift.Changes = append(w.Drift.Changes, text(change))
 		}
@@ -293,6 +299,7 @@ func instanceFromWire(w *driverv1.Instance) sdk.Instance {
 		Revision: int(w.GetRevision()), RevisionDigest: w.GetRevisionDigest(), State: instanceStates.fromWire(w.GetState()),
 		Addresses: w.GetAddresses(), Fingerprint: w.GetFingerprint(), Created: timeFromWire(w.GetCreated()),
 		Cgroup: w.GetCgroup(), IP: w.GetIp(), LoopbackPorts: w.GetLoopbackPorts(), WaitsFor: w.GetWaitsFor(),
+		Zone: w.GetZone(), Readiness: readinessFromWire(w.GetReadiness()),
 	}
 	if e := w.GetExit(); e != nil {
 		i.Exit = &sdk.Exit{
@@ -302,6 +309,7 @@ func instanceFromWire(w *driverv1.Instance) sdk.Instance {
 	}
 	if d := w.GetDrift(); d != nil {
 		i.Drift = &sdk.Drift{Changes: d.GetChanges(), Since: timeFromWire(d.GetSince()), Urgent: d.GetUrgent()}
+		i.Drift.Stopping, i.Drift.Unknown = d.GetStopping(), d.GetUnknown()
 	}
 	return i
 }
@@ -315,11 +323,16 @@ func lineFromWire(w *driverv1.LogsResponse) sdk.LogLine {
 }
 
 func usageToWire(u sdk.Usage) *driverv1.UsageSample {
-	return &driverv1.UsageSample{Id: u.ID, At: timeToWire(u.At), CpuNanos: u.CPUNanos, Memory: u.Memory}
+	return &driverv1.UsageSample{
+		Id: u.ID, At: timeToWire(u.At), CpuNanos: u.CPUNanos, Memory: u.Memory, NoMemory: text(u.NoMemory),
+	}
 }
 
 func usageFromWire(w *driverv1.UsageSample) sdk.Usage {
-	return sdk.Usage{ID: w.GetId(), At: timeFromWire(w.GetAt()), CPUNanos: w.GetCpuNanos(), Memory: w.GetMemory()}
+	return sdk.Usage{
+		ID: w.GetId(), At: timeFromWire(w.GetAt()), CPUNanos: w.GetCpuNanos(), Memory: w.GetMemory(),
+		NoMemory: w.GetNoMemory(),
+	}
 }
 
 // ruleToWire returns the source rule of a context, or nil.

@@ -37,8 +37,10 @@ func Register(server grpc.ServiceRegistrar, driver sdk.Driver) error {
 	case sdk.Compute:
 		driverv1.RegisterComputeServiceServer(server, &computeServer{impl: impl})
 		driverv1.RegisterContainerServiceServer(server, &computeServer{impl: impl})
+		driverv1.RegisterObstacleServiceServer(server, &computeServer{impl: impl})
 	case sdk.Traffic:
 		driverv1.RegisterTrafficServiceServer(server, &trafficServer{impl: impl})
+		driverv1.RegisterRouteServiceServer(server, &trafficServer{impl: impl})
 	case sdk.Metrics:
 		driverv1.RegisterMetricsServiceServer(server, &metricsServer{impl: impl})
 	default:

@@ -15,11 +15,14 @@ import (
 type trafficClient struct {
 	driverClient
 	traffic driverv1.TrafficServiceClient
+	routes  driverv1.RouteServiceClient
 }
 
 // NewTraffic returns a client of the traffic driver at the other end of conn.
 func NewTraffic(conn grpc.ClientConnInterface) sdk.Traffic {
-	return &trafficClient{newDriverClient(conn), driverv1.NewTrafficServiceClient(conn)}
+	return &trafficClient{
+		newDriverClient(conn), driverv1.NewTrafficServiceClient(conn), driverv1.NewRouteServiceClient(conn),
+	}
 }
 
 // Apply implements sdk.Traffic.
@@ -82,6 +85,7 @@ func (c *trafficClient) CountLatencies(ctx context.Context, route string) ([]sdk
 
 type trafficServer struct {
 	driverv1.UnimplementedTrafficServiceServer
+	driverv1.UnimplementedRouteServiceServer
 	impl sdk.Traffic
 }
 

@@ -26,6 +26,8 @@ var (
 	_ sdk.ImageDescriber  = (*computeClient)(nil)
 	_ sdk.VolumeFinder    = (*computeClient)(nil)
 	_ sdk.Executor        = (*computeClient)(nil)
+	_ sdk.ObstacleFinder  = (*computeClient)(nil)
+	_ sdk.RouteChecker    = (*trafficClient)(nil)
 	_ sdk.Traffic         = (*trafficClient)(nil)
 	_ sdk.LatencyCounter  = (*trafficClient)(nil)
 	_ sdk.Metrics         = (*metricsClient)(nil)
@@ -178,7 +180,17 @@ func (c *computeClient) Exec(
 	return code, err
 }
 
+func (c *computeClient) FindObstacle(ctx context.Context, spec sdk.InstanceSpec) (string, error) {
+	return call(ctx, c.t, "FindObstacle", quickCall,
+		func(ctx context.Context, d sdk.ObstacleFinder) (string, error) { return d.FindObstacle(ctx, spec) })
+}
+
 type trafficClient struct{ driverClient }
+
+func (c *trafficClient) CheckRoute(ctx context.Context, route sdk.Route) error {
+	return run(ctx, c.t, "CheckRoute", quickCall,
+		func(ctx context.Context, d sdk.RouteChecker) error { return d.CheckRoute(ctx, route) })
+}
 
 func (c *trafficClient) Apply(ctx context.Context, route sdk.Route) error {
 	return run(ctx, c.t, "Apply", quickCall, func(ctx context.Context, d sdk.Traffic) error { return d.Apply(ctx, route) })

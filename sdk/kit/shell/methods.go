@@ -97,6 +97,15 @@ func (c *Compute[T]) CheckWorkload(ctx context.Context, spec sdk.InstanceSpec) e
 	return call(ctx, c, func(ctx context.Context, t sdk.WorkloadChecker) error { return t.CheckWorkload(ctx, spec) })
 }
 
+// FindObstacle implements sdk.ObstacleFinder.
+func (c *Compute[T]) FindObstacle(ctx context.Context, spec sdk.InstanceSpec) (obstacle string, err error) {
+	err = call(ctx, c, func(ctx context.Context, t sdk.ObstacleFinder) (err error) {
+		obstacle, err = t.FindObstacle(ctx, spec)
+		return err
+	})
+	return obstacle, err
+}
+
 // ExportArtifact implements sdk.ArtifactKeeper.
 func (c *Compute[T]) ExportArtifact(ctx context.Context, digest string, w io.Writer) error {
 	return call(ctx, c, func(ctx context.Context, t sdk.ArtifactKeeper) error {

@@ -2,6 +2,7 @@ package watch
 
 import (
 	"context"
+	"reflect"
 	"sync"
 	"time"
 
@@ -74,8 +75,10 @@ func (w *Instances) next(one *watcher) (i sdk.Instance, ok bool) {
 }
 
 // Watch reports every instance of list and then every change, until ctx ends. Changes come from Changed, and from
-// calling list again every interval: another state or fingerprint, or a missing instance. If the interval is 0, list is
-// called once. list must return the instances of this target, and none of another cluster at the same backend. If it
+// calling list again every interval: another state, fingerprint or readiness, or a missing instance. If the interval is
+// 0, list is called once.
+//
+// list must return the instances of this target, and none of another cluster at the same backend. If it
 // fails, Watch returns its error, and the caller must call Watch again.
 func (w *Instances) Watch(
 	ctx context.Context, every time.Duration, list func(context.Context) ([]sdk.Instance, error),
@@ -131,7 +134,7 @@ func (h history) changes(there []sdk.Instance) []sdk.Instance {
 	listed := map[key]bool{}
 	for _, i := range there {
 		listed[keyOf(i)] = true
-		if last, known := h[keyOf(i)]; !known || last.State != i.State || last.Fingerprint != i.Fingerprint {
+		if last, known := h[keyOf(i)]; !known || hasChanged(&last, &i) {
 			changed = append(changed, i)
 		}
 	}
@@ -143,3 +146,10 @@ func (h history) changes(there []sdk.Instance) []sdk.Instance {
 	}
 	return changed
 }
+
+func hasChanged(last, now *sdk.Instance) bool {
+	return last.State != now.State || last.Fingerprint != now.Fingerprint ||
+		!reflect.DeepEqual(last.Readiness, now.Readiness) || isStopping(last) != isStopping(now)
+}
+
+func isStopping(i *sdk.Instance) bool { return i.Drift != nil && i.Drift.Stopping }

@@ -556,7 +556,11 @@ type Instance struct {
 	LoopbackPorts []string `protobuf:"bytes,15,rep,name=loopback_ports,json=loopbackPorts,proto3" json:"loopback_ports,omitempty"`
 	// What a slow Create waits for, such as "an address from DHCP". The daemon shows it after the words "waits for", and
 	// stores each change, so it must not count time. Only Inspect needs to set it, in state CREATING.
-	WaitsFor      string `protobuf:"bytes,16,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
+	WaitsFor string `protobuf:"bytes,16,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
+	// The part of the backend that fails together, such as an availability zone; empty: unknown. Scaling in keeps the zones.
+	Zone string `protobuf:"bytes,17,opt,name=zone,proto3" json:"zone,omitempty"`
+	// Absent if the backend does not check the instance. Only with capability "readiness".
+	Readiness     *Readiness `protobuf:"bytes,18,opt,name=readiness,proto3" json:"readiness,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -703,6 +707,194 @@ func (x *Instance) GetWaitsFor() string {
 	return ""
 }
 
+func (x *Instance) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
+func (x *Instance) GetReadiness() *Readiness {
+	if x != nil {
+		return x.Readiness
+	}
+	return nil
+}
+
+// Readiness is the backend's verdict about a running instance.
+type Readiness struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The backend performs CreateRequest.checks, so the daemon does not. Otherwise ready only means that the instance
+	// accepts connections. It never changes for an instance.
+	Checked bool `protobuf:"varint,1,opt,name=checked,proto3" json:"checked,omitempty"`
+	// The checks pass.
+	Ready bool `protobuf:"varint,2,opt,name=ready,proto3" json:"ready,omitempty"`
+	// Why it is not ready, for people.
+	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Readiness) Reset() {
+	*x = Readiness{}
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Readiness) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Readiness) ProtoMessage() {}
+
+func (x *Readiness) ProtoReflect() protoreflect.Message {
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Readiness.ProtoReflect.Descriptor instead.
+func (*Readiness) Descriptor() ([]byte, []int) {
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Readiness) GetChecked() bool {
+	if x != nil {
+		return x.Checked
+	}
+	return false
+}
+
+func (x *Readiness) GetReady() bool {
+	if x != nil {
+		return x.Ready
+	}
+	return false
+}
+
+func (x *Readiness) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+// HealthCheck is a health check of a service, for a backend that performs it.
+type HealthCheck struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "http", "tcp" or "command".
+	Type string `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
+	// The name of a port.
+	Port string `protobuf:"bytes,2,opt,name=port,proto3" json:"port,omitempty"`
+	// The path of an http check.
+	Path string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	// The headers of an http check.
+	Headers map[string]string `protobuf:"bytes,4,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The accepted codes of an http check; empty: 200 to 399.
+	Status []int32 `protobuf:"varint,5,rep,packed,name=status,proto3" json:"status,omitempty"`
+	// The time between two probes.
+	Interval *durationpb.Duration `protobuf:"bytes,6,opt,name=interval,proto3" json:"interval,omitempty"`
+	// The time for one probe.
+	Timeout *durationpb.Duration `protobuf:"bytes,7,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	// The number of failed probes in a row after which the instance is not ready.
+	Failures      int32 `protobuf:"varint,8,opt,name=failures,proto3" json:"failures,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HealthCheck) Reset() {
+	*x = HealthCheck{}
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HealthCheck) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HealthCheck) ProtoMessage() {}
+
+func (x *HealthCheck) ProtoReflect() protoreflect.Message {
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HealthCheck.ProtoReflect.Descriptor instead.
+func (*HealthCheck) Descriptor() ([]byte, []int) {
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *HealthCheck) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
+}
+
+func (x *HealthCheck) GetPort() string {
+	if x != nil {
+		return x.Port
+	}
+	return ""
+}
+
+func (x *HealthCheck) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *HealthCheck) GetHeaders() map[string]string {
+	if x != nil {
+		return x.Headers
+	}
+	return nil
+}
+
+func (x *HealthCheck) GetStatus() []int32 {
+	if x != nil {
+		return x.Status
+	}
+	return nil
+}
+
+func (x *HealthCheck) GetInterval() *durationpb.Duration {
+	if x != nil {
+		return x.Interval
+	}
+	return nil
+}
+
+func (x *HealthCheck) GetTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.Timeout
+	}
+	return nil
+}
+
+func (x *HealthCheck) GetFailures() int32 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
+}
+
 // Drift has the changes of an instance since Create. The instance serves until its replacement does.
 type Drift struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -712,14 +904,19 @@ type Drift struct {
 	// When it has changed, if that is known; always the same.
 	Since *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
 	// The backend will end the instance soon, as after a spot notice. The daemon replaces it at once, also during a rollout.
-	Urgent        bool `protobuf:"varint,3,opt,name=urgent,proto3" json:"urgent,omitempty"`
+	Urgent bool `protobuf:"varint,3,opt,name=urgent,proto3" json:"urgent,omitempty"`
+	// With urgent: the backend has begun to end the instance, as in an eviction. It leaves its routes at once if another
+	// one serves.
+	Stopping bool `protobuf:"varint,4,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	// Why the driver cannot compare the instance now. The changes are then those that it knew before.
+	Unknown       string `protobuf:"bytes,5,opt,name=unknown,proto3" json:"unknown,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Drift) Reset() {
 	*x = Drift{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[6]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -731,7 +928,7 @@ func (x *Drift) String() string {
 func (*Drift) ProtoMessage() {}
 
 func (x *Drift) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[6]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -744,7 +941,7 @@ func (x *Drift) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drift.ProtoReflect.Descriptor instead.
 func (*Drift) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{6}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Drift) GetChanges() []string {
@@ -768,6 +965,20 @@ func (x *Drift) GetUrgent() bool {
 	return false
 }
 
+func (x *Drift) GetStopping() bool {
+	if x != nil {
+		return x.Stopping
+	}
+	return false
+}
+
+func (x *Drift) GetUnknown() string {
+	if x != nil {
+		return x.Unknown
+	}
+	return ""
+}
+
 // ResolveRequest has the artifact to pin.
 type ResolveRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -781,7 +992,7 @@ type ResolveRequest struct {
 
 func (x *ResolveRequest) Reset() {
 	*x = ResolveRequest{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[7]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -793,7 +1004,7 @@ func (x *ResolveRequest) String() string {
 func (*ResolveRequest) ProtoMessage() {}
 
 func (x *ResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[7]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -806,7 +1017,7 @@ func (x *ResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveRequest.ProtoReflect.Descriptor instead.
 func (*ResolveRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{7}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ResolveRequest) GetArtifact() *Artifact {
@@ -842,7 +1053,7 @@ type SourceRule struct {
 
 func (x *SourceRule) Reset() {
 	*x = SourceRule{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[8]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -854,7 +1065,7 @@ func (x *SourceRule) String() string {
 func (*SourceRule) ProtoMessage() {}
 
 func (x *SourceRule) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[8]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -867,7 +1078,7 @@ func (x *SourceRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRule.ProtoReflect.Descriptor instead.
 func (*SourceRule) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{8}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SourceRule) GetPrivate() []string {
@@ -907,7 +1118,7 @@ type ResolveResponse struct {
 
 func (x *ResolveResponse) Reset() {
 	*x = ResolveResponse{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[9]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -919,7 +1130,7 @@ func (x *ResolveResponse) String() string {
 func (*ResolveResponse) ProtoMessage() {}
 
 func (x *ResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[9]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -932,7 +1143,7 @@ func (x *ResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveResponse.ProtoReflect.Descriptor instead.
 func (*ResolveResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{9}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ResolveResponse) GetArtifact() *Artifact {
@@ -967,7 +1178,7 @@ type FetchRequest struct {
 
 func (x *FetchRequest) Reset() {
 	*x = FetchRequest{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[10]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -979,7 +1190,7 @@ func (x *FetchRequest) String() string {
 func (*FetchRequest) ProtoMessage() {}
 
 func (x *FetchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[10]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -992,7 +1203,7 @@ func (x *FetchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchRequest.ProtoReflect.Descriptor instead.
 func (*FetchRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{10}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *FetchRequest) GetArtifact() *Artifact {
@@ -1015,7 +1226,7 @@ type FetchResponse struct {
 
 func (x *FetchResponse) Reset() {
 	*x = FetchResponse{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[11]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1027,7 +1238,7 @@ func (x *FetchResponse) String() string {
 func (*FetchResponse) ProtoMessage() {}
 
 func (x *FetchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[11]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1040,7 +1251,7 @@ func (x *FetchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchResponse.ProtoReflect.Descriptor instead.
 func (*FetchResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{11}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *FetchResponse) GetDone() int64 {
@@ -1108,14 +1319,18 @@ type CreateRequest struct {
 	// interface. Only with capability "projects".
 	Project string `protobuf:"bytes,19,opt,name=project,proto3" json:"project,omitempty"`
 	// The IPv4 address of the instance's name server; empty: that of the backend. Only with capability "projects".
-	Dns           string `protobuf:"bytes,20,opt,name=dns,proto3" json:"dns,omitempty"`
+	Dns string `protobuf:"bytes,20,opt,name=dns,proto3" json:"dns,omitempty"`
+	// The health checks of the service; a task has none. A driver with capability "readiness" may pass them to its backend.
+	Checks []*HealthCheck `protobuf:"bytes,21,rep,name=checks,proto3" json:"checks,omitempty"`
+	// Other instances of the service may serve at the same time, if only during a rollout.
+	Overlaps      bool `protobuf:"varint,22,opt,name=overlaps,proto3" json:"overlaps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateRequest) Reset() {
 	*x = CreateRequest{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[12]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1127,7 +1342,7 @@ func (x *CreateRequest) String() string {
 func (*CreateRequest) ProtoMessage() {}
 
 func (x *CreateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[12]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1140,7 +1355,7 @@ func (x *CreateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateRequest.ProtoReflect.Descriptor instead.
 func (*CreateRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{12}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CreateRequest) GetId() string {
@@ -1283,6 +1498,20 @@ func (x *CreateRequest) GetDns() string {
 	return ""
 }
 
+func (x *CreateRequest) GetChecks() []*HealthCheck {
+	if x != nil {
+		return x.Checks
+	}
+	return nil
+}
+
+func (x *CreateRequest) GetOverlaps() bool {
+	if x != nil {
+		return x.Overlaps
+	}
+	return false
+}
+
 // AttachRequest is input of a terminal, or a change of its size.
 type AttachRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1300,7 +1529,7 @@ type AttachRequest struct {
 
 func (x *AttachRequest) Reset() {
 	*x = AttachRequest{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[13]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1312,7 +1541,7 @@ func (x *AttachRequest) String() string {
 func (*AttachRequest) ProtoMessage() {}
 
 func (x *AttachRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[13]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1325,7 +1554,7 @@ func (x *AttachRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachRequest.ProtoReflect.Descriptor instead.
 func (*AttachRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{13}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AttachRequest) GetId() string {
@@ -1367,7 +1596,7 @@ type AttachResponse struct {
 
 func (x *AttachResponse) Reset() {
 	*x = AttachResponse{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[14]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1379,7 +1608,7 @@ func (x *AttachResponse) String() string {
 func (*AttachResponse) ProtoMessage() {}
 
 func (x *AttachResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[14]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1392,7 +1621,7 @@ func (x *AttachResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachResponse.ProtoReflect.Descriptor instead.
 func (*AttachResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{14}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *AttachResponse) GetData() []byte {
@@ -1413,7 +1642,7 @@ type CreateResponse struct {
 
 func (x *CreateResponse) Reset() {
 	*x = CreateResponse{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[15]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1425,7 +1654,7 @@ func (x *CreateResponse) String() string {
 func (*CreateResponse) ProtoMessage() {}
 
 func (x *CreateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[15]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1438,7 +1667,7 @@ func (x *CreateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateResponse.ProtoReflect.Descriptor instead.
 func (*CreateResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{15}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CreateResponse) GetInstance() *Instance {
@@ -1461,7 +1690,7 @@ type DestroyRequest struct {
 
 func (x *DestroyRequest) Reset() {
 	*x = DestroyRequest{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[16]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1473,7 +1702,7 @@ func (x *DestroyRequest) String() string {
 func (*DestroyRequest) ProtoMessage() {}
 
 func (x *DestroyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[16]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1486,7 +1715,7 @@ func (x *DestroyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyRequest.ProtoReflect.Descriptor instead.
 func (*DestroyRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{16}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DestroyRequest) GetId() string {
@@ -1512,7 +1741,7 @@ type DestroyResponse struct {
 
 func (x *DestroyResponse) Reset() {
 	*x = DestroyResponse{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[17]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1524,7 +1753,7 @@ func (x *DestroyResponse) String() string {
 func (*DestroyResponse) ProtoMessage() {}
 
 func (x *DestroyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[17]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1537,7 +1766,7 @@ func (x *DestroyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyResponse.ProtoReflect.Descriptor instead.
 func (*DestroyResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{17}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{19}
 }
 
 // InspectRequest asks for one instance.
@@ -1551,7 +1780,7 @@ type InspectRequest struct {
 
 func (x *InspectRequest) Reset() {
 	*x = InspectRequest{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[18]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1563,7 +1792,7 @@ func (x *InspectRequest) String() string {
 func (*InspectRequest) ProtoMessage() {}
 
 func (x *InspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[18]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1576,7 +1805,7 @@ func (x *InspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectRequest.ProtoReflect.Descriptor instead.
 func (*InspectRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{18}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *InspectRequest) GetId() string {
@@ -1597,7 +1826,7 @@ type InspectResponse struct {
 
 func (x *InspectResponse) Reset() {
 	*x = InspectResponse{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[19]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1609,7 +1838,7 @@ func (x *InspectResponse) String() string {
 func (*InspectResponse) ProtoMessage() {}
 
 func (x *InspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[19]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1622,7 +1851,7 @@ func (x *InspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectResponse.ProtoReflect.Descriptor instead.
 func (*InspectResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{19}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *InspectResponse) GetInstance() *Instance {
@@ -1643,7 +1872,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[20]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1655,7 +1884,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[20]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1668,7 +1897,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{20}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListRequest) GetCluster() string {
@@ -1689,7 +1918,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[21]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1701,7 +1930,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[21]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1714,7 +1943,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{21}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListResponse) GetInstances() []*Instance {
@@ -1733,7 +1962,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[22]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1745,7 +1974,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[22]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1758,7 +1987,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{22}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{24}
 }
 
 // WatchResponse is one instance whose state has changed.
@@ -1772,7 +2001,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[23]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1784,7 +2013,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[23]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1797,7 +2026,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{23}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *WatchResponse) GetInstance() *Instance {
@@ -1824,7 +2053,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[24]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1836,7 +2065,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[24]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1849,7 +2078,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{24}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *LogsRequest) GetId() string {
@@ -1895,7 +2124,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[25]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1907,7 +2136,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[25]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1920,7 +2149,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{25}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LogsResponse) GetTime() *timestamppb.Timestamp {
@@ -1955,7 +2184,7 @@ type UsageRequest struct {
 
 func (x *UsageRequest) Reset() {
 	*x = UsageRequest{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[26]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1967,7 +2196,7 @@ func (x *UsageRequest) String() string {
 func (*UsageRequest) ProtoMessage() {}
 
 func (x *UsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[26]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1980,7 +2209,7 @@ func (x *UsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageRequest.ProtoReflect.Descriptor instead.
 func (*UsageRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{26}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *UsageRequest) GetInterval() *durationpb.Duration {
@@ -2001,7 +2230,7 @@ type UsageResponse struct {
 
 func (x *UsageResponse) Reset() {
 	*x = UsageResponse{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[27]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2013,7 +2242,7 @@ func (x *UsageResponse) String() string {
 func (*UsageResponse) ProtoMessage() {}
 
 func (x *UsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[27]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2026,7 +2255,7 @@ func (x *UsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageResponse.ProtoReflect.Descriptor instead.
 func (*UsageResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{27}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *UsageResponse) GetSamples() []*UsageSample {
@@ -2045,15 +2274,17 @@ type UsageSample struct {
 	At *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`
 	// CPU time used since the instance's start, in nanoseconds; never decreases.
 	CpuNanos uint64 `protobuf:"varint,3,opt,name=cpu_nanos,json=cpuNanos,proto3" json:"cpu_nanos,omitempty"`
-	// Bytes resident now.
-	Memory        int64 `protobuf:"varint,4,opt,name=memory,proto3" json:"memory,omitempty"`
+	// Bytes resident now; 0: unknown.
+	Memory int64 `protobuf:"varint,4,opt,name=memory,proto3" json:"memory,omitempty"`
+	// Why the memory is unknown, and what to do.
+	NoMemory      string `protobuf:"bytes,5,opt,name=no_memory,json=noMemory,proto3" json:"no_memory,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UsageSample) Reset() {
 	*x = UsageSample{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[28]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2065,7 +2296,7 @@ func (x *UsageSample) String() string {
 func (*UsageSample) ProtoMessage() {}
 
 func (x *UsageSample) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[28]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2078,7 +2309,7 @@ func (x *UsageSample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageSample.ProtoReflect.Descriptor instead.
 func (*UsageSample) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{28}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *UsageSample) GetId() string {
@@ -2109,6 +2340,13 @@ func (x *UsageSample) GetMemory() int64 {
 	return 0
 }
 
+func (x *UsageSample) GetNoMemory() string {
+	if x != nil {
+		return x.NoMemory
+	}
+	return ""
+}
+
 // PruneRequest has the artifacts to keep.
 type PruneRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2120,7 +2358,7 @@ type PruneRequest struct {
 
 func (x *PruneRequest) Reset() {
 	*x = PruneRequest{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[29]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2132,7 +2370,7 @@ func (x *PruneRequest) String() string {
 func (*PruneRequest) ProtoMessage() {}
 
 func (x *PruneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[29]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2145,7 +2383,7 @@ func (x *PruneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneRequest.ProtoReflect.Descriptor instead.
 func (*PruneRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{29}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PruneRequest) GetKeep() []string {
@@ -2166,7 +2404,7 @@ type PruneResponse struct {
 
 func (x *PruneResponse) Reset() {
 	*x = PruneResponse{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[30]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2178,7 +2416,7 @@ func (x *PruneResponse) String() string {
 func (*PruneResponse) ProtoMessage() {}
 
 func (x *PruneResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[30]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2191,7 +2429,7 @@ func (x *PruneResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneResponse.ProtoReflect.Descriptor instead.
 func (*PruneResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{30}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PruneResponse) GetFreed() int64 {
@@ -2215,7 +2453,7 @@ type ExportArtifactRequest struct {
 
 func (x *ExportArtifactRequest) Reset() {
 	*x = ExportArtifactRequest{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[31]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2227,7 +2465,7 @@ func (x *ExportArtifactRequest) String() string {
 func (*ExportArtifactRequest) ProtoMessage() {}
 
 func (x *ExportArtifactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[31]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2240,7 +2478,7 @@ func (x *ExportArtifactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportArtifactRequest.ProtoReflect.Descriptor instead.
 func (*ExportArtifactRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{31}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ExportArtifactRequest) GetDigest() string {
@@ -2268,7 +2506,7 @@ type ExportArtifactResponse struct {
 
 func (x *ExportArtifactResponse) Reset() {
 	*x = ExportArtifactResponse{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[32]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2280,7 +2518,7 @@ func (x *ExportArtifactResponse) String() string {
 func (*ExportArtifactResponse) ProtoMessage() {}
 
 func (x *ExportArtifactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[32]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2293,7 +2531,7 @@ func (x *ExportArtifactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportArtifactResponse.ProtoReflect.Descriptor instead.
 func (*ExportArtifactResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{32}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ExportArtifactResponse) GetData() []byte {
@@ -2316,7 +2554,7 @@ type ImportArtifactRequest struct {
 
 func (x *ImportArtifactRequest) Reset() {
 	*x = ImportArtifactRequest{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[33]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2328,7 +2566,7 @@ func (x *ImportArtifactRequest) String() string {
 func (*ImportArtifactRequest) ProtoMessage() {}
 
 func (x *ImportArtifactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[33]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2341,7 +2579,7 @@ func (x *ImportArtifactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportArtifactRequest.ProtoReflect.Descriptor instead.
 func (*ImportArtifactRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{33}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ImportArtifactRequest) GetDigest() string {
@@ -2367,7 +2605,7 @@ type ImportArtifactResponse struct {
 
 func (x *ImportArtifactResponse) Reset() {
 	*x = ImportArtifactResponse{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[34]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2379,7 +2617,7 @@ func (x *ImportArtifactResponse) String() string {
 func (*ImportArtifactResponse) ProtoMessage() {}
 
 func (x *ImportArtifactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[34]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2392,7 +2630,7 @@ func (x *ImportArtifactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportArtifactResponse.ProtoReflect.Descriptor instead.
 func (*ImportArtifactResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{34}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{36}
 }
 
 // FindEvidenceRequest asks for the evidence of an artifact.
@@ -2410,7 +2648,7 @@ type FindEvidenceRequest struct {
 
 func (x *FindEvidenceRequest) Reset() {
 	*x = FindEvidenceRequest{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[35]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2422,7 +2660,7 @@ func (x *FindEvidenceRequest) String() string {
 func (*FindEvidenceRequest) ProtoMessage() {}
 
 func (x *FindEvidenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[35]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2435,7 +2673,7 @@ func (x *FindEvidenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindEvidenceRequest.ProtoReflect.Descriptor instead.
 func (*FindEvidenceRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{35}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *FindEvidenceRequest) GetArtifact() *Artifact {
@@ -2484,7 +2722,7 @@ type FindEvidenceResponse struct {
 
 func (x *FindEvidenceResponse) Reset() {
 	*x = FindEvidenceResponse{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[36]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2496,7 +2734,7 @@ func (x *FindEvidenceResponse) String() string {
 func (*FindEvidenceResponse) ProtoMessage() {}
 
 func (x *FindEvidenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[36]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2509,7 +2747,7 @@ func (x *FindEvidenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindEvidenceResponse.ProtoReflect.Descriptor instead.
 func (*FindEvidenceResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{36}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *FindEvidenceResponse) GetKind() EvidenceKind {
@@ -2558,7 +2796,7 @@ type ListVersionsRequest struct {
 
 func (x *ListVersionsRequest) Reset() {
 	*x = ListVersionsRequest{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[37]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2570,7 +2808,7 @@ func (x *ListVersionsRequest) String() string {
 func (*ListVersionsRequest) ProtoMessage() {}
 
 func (x *ListVersionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[37]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2583,7 +2821,7 @@ func (x *ListVersionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVersionsRequest.ProtoReflect.Descriptor instead.
 func (*ListVersionsRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{37}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListVersionsRequest) GetSource() string {
@@ -2604,7 +2842,7 @@ type ListVersionsResponse struct {
 
 func (x *ListVersionsResponse) Reset() {
 	*x = ListVersionsResponse{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[38]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2616,7 +2854,7 @@ func (x *ListVersionsResponse) String() string {
 func (*ListVersionsResponse) ProtoMessage() {}
 
 func (x *ListVersionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[38]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2629,7 +2867,7 @@ func (x *ListVersionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVersionsResponse.ProtoReflect.Descriptor instead.
 func (*ListVersionsResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{38}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListVersionsResponse) GetVersions() []string {
@@ -2642,7 +2880,7 @@ func (x *ListVersionsResponse) GetVersions() []string {
 // CheckWorkloadRequest has the declaration.
 type CheckWorkloadRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only with service, project, artifact, config, ports, resources, and hosts with examples of addresses.
+	// Only with service, project, artifact, config, ports, resources, checks, overlaps, and hosts with examples of addresses.
 	Spec          *CreateRequest `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2650,7 +2888,7 @@ type CheckWorkloadRequest struct {
 
 func (x *CheckWorkloadRequest) Reset() {
 	*x = CheckWorkloadRequest{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[39]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2662,7 +2900,7 @@ func (x *CheckWorkloadRequest) String() string {
 func (*CheckWorkloadRequest) ProtoMessage() {}
 
 func (x *CheckWorkloadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[39]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2675,7 +2913,7 @@ func (x *CheckWorkloadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckWorkloadRequest.ProtoReflect.Descriptor instead.
 func (*CheckWorkloadRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{39}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CheckWorkloadRequest) GetSpec() *CreateRequest {
@@ -2694,7 +2932,7 @@ type CheckWorkloadResponse struct {
 
 func (x *CheckWorkloadResponse) Reset() {
 	*x = CheckWorkloadResponse{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[40]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2706,7 +2944,7 @@ func (x *CheckWorkloadResponse) String() string {
 func (*CheckWorkloadResponse) ProtoMessage() {}
 
 func (x *CheckWorkloadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[40]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2719,7 +2957,7 @@ func (x *CheckWorkloadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckWorkloadResponse.ProtoReflect.Descriptor instead.
 func (*CheckWorkloadResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{40}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{42}
 }
 
 // RunHealthCommandRequest has the command and its instance.
@@ -2736,7 +2974,7 @@ type RunHealthCommandRequest struct {
 
 func (x *RunHealthCommandRequest) Reset() {
 	*x = RunHealthCommandRequest{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[41]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2748,7 +2986,7 @@ func (x *RunHealthCommandRequest) String() string {
 func (*RunHealthCommandRequest) ProtoMessage() {}
 
 func (x *RunHealthCommandRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[41]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2761,7 +2999,7 @@ func (x *RunHealthCommandRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunHealthCommandRequest.ProtoReflect.Descriptor instead.
 func (*RunHealthCommandRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{41}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RunHealthCommandRequest) GetSpec() *CreateRequest {
@@ -2791,7 +3029,7 @@ type RunHealthCommandResponse struct {
 
 func (x *RunHealthCommandResponse) Reset() {
 	*x = RunHealthCommandResponse{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[42]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2803,7 +3041,7 @@ func (x *RunHealthCommandResponse) String() string {
 func (*RunHealthCommandResponse) ProtoMessage() {}
 
 func (x *RunHealthCommandResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[42]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2816,7 +3054,7 @@ func (x *RunHealthCommandResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunHealthCommandResponse.ProtoReflect.Descriptor instead.
 func (*RunHealthCommandResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{42}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RunHealthCommandResponse) GetFailure() string {
@@ -2844,7 +3082,7 @@ type DescribeImageRequest struct {
 
 func (x *DescribeImageRequest) Reset() {
 	*x = DescribeImageRequest{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[43]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2856,7 +3094,7 @@ func (x *DescribeImageRequest) String() string {
 func (*DescribeImageRequest) ProtoMessage() {}
 
 func (x *DescribeImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[43]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2869,7 +3107,7 @@ func (x *DescribeImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeImageRequest.ProtoReflect.Descriptor instead.
 func (*DescribeImageRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{43}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DescribeImageRequest) GetArtifact() *Artifact {
@@ -2894,7 +3132,7 @@ type DescribeImageResponse struct {
 
 func (x *DescribeImageResponse) Reset() {
 	*x = DescribeImageResponse{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[44]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2906,7 +3144,7 @@ func (x *DescribeImageResponse) String() string {
 func (*DescribeImageResponse) ProtoMessage() {}
 
 func (x *DescribeImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[44]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2919,7 +3157,7 @@ func (x *DescribeImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeImageResponse.ProtoReflect.Descriptor instead.
 func (*DescribeImageResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{44}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DescribeImageResponse) GetTcpPorts() []int32 {
@@ -2960,7 +3198,7 @@ type FindVolumeRequest struct {
 
 func (x *FindVolumeRequest) Reset() {
 	*x = FindVolumeRequest{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[45]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2972,7 +3210,7 @@ func (x *FindVolumeRequest) String() string {
 func (*FindVolumeRequest) ProtoMessage() {}
 
 func (x *FindVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[45]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2985,7 +3223,7 @@ func (x *FindVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindVolumeRequest.ProtoReflect.Descriptor instead.
 func (*FindVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{45}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *FindVolumeRequest) GetSource() string {
@@ -3031,7 +3269,7 @@ type FindVolumeResponse struct {
 
 func (x *FindVolumeResponse) Reset() {
 	*x = FindVolumeResponse{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[46]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3043,7 +3281,7 @@ func (x *FindVolumeResponse) String() string {
 func (*FindVolumeResponse) ProtoMessage() {}
 
 func (x *FindVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[46]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3056,7 +3294,7 @@ func (x *FindVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindVolumeResponse.ProtoReflect.Descriptor instead.
 func (*FindVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{46}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *FindVolumeResponse) GetSource() string {
@@ -3097,7 +3335,7 @@ type VolumeWriter struct {
 
 func (x *VolumeWriter) Reset() {
 	*x = VolumeWriter{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[47]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3109,7 +3347,7 @@ func (x *VolumeWriter) String() string {
 func (*VolumeWriter) ProtoMessage() {}
 
 func (x *VolumeWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[47]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3122,7 +3360,7 @@ func (x *VolumeWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeWriter.ProtoReflect.Descriptor instead.
 func (*VolumeWriter) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{47}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *VolumeWriter) GetName() string {
@@ -3178,7 +3416,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[48]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3190,7 +3428,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[48]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3203,7 +3441,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{48}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ExecRequest) GetId() string {
@@ -3279,7 +3517,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[49]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3291,7 +3529,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[49]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3304,7 +3542,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{49}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ExecResponse) GetData() []byte {
@@ -3333,6 +3571,98 @@ func (x *ExecResponse) GetCode() int32 {
 		return x.Code
 	}
 	return 0
+}
+
+// FindObstacleRequest describes an instance.
+type FindObstacleRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only with service, a pinned artifact, config, ports and resources.
+	Spec          *CreateRequest `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindObstacleRequest) Reset() {
+	*x = FindObstacleRequest{}
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindObstacleRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindObstacleRequest) ProtoMessage() {}
+
+func (x *FindObstacleRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindObstacleRequest.ProtoReflect.Descriptor instead.
+func (*FindObstacleRequest) Descriptor() ([]byte, []int) {
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *FindObstacleRequest) GetSpec() *CreateRequest {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
+// FindObstacleResponse says why the instance could not start.
+type FindObstacleResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// For people, such as "all nodes are cordoned"; empty: the driver has found no reason.
+	Obstacle      string `protobuf:"bytes,1,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindObstacleResponse) Reset() {
+	*x = FindObstacleResponse{}
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[53]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindObstacleResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindObstacleResponse) ProtoMessage() {}
+
+func (x *FindObstacleResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[53]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindObstacleResponse.ProtoReflect.Descriptor instead.
+func (*FindObstacleResponse) Descriptor() ([]byte, []int) {
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{53}
+}
+
+func (x *FindObstacleResponse) GetObstacle() string {
+	if x != nil {
+		return x.Obstacle
+	}
+	return ""
 }
 
 var File_instar_driver_v1_compute_proto protoreflect.FileDescriptor
@@ -3364,7 +3694,7 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\x06signal\x18\x02 \x01(\tR\x06signal\x12\x10\n" +
 	"\x03oom\x18\x03 \x01(\bR\x03oom\x12\x18\n" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x12*\n" +
-	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\x90\x05\n" +
+	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\xdf\x05\n" +
 	"\bInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1e\n" +
@@ -3384,14 +3714,34 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\x06cgroup\x18\r \x01(\tR\x06cgroup\x12\x0e\n" +
 	"\x02ip\x18\x0e \x01(\tR\x02ip\x12%\n" +
 	"\x0eloopback_ports\x18\x0f \x03(\tR\rloopbackPorts\x12\x1b\n" +
-	"\twaits_for\x18\x10 \x01(\tR\bwaitsFor\x1a<\n" +
+	"\twaits_for\x18\x10 \x01(\tR\bwaitsFor\x12\x12\n" +
+	"\x04zone\x18\x11 \x01(\tR\x04zone\x129\n" +
+	"\treadiness\x18\x12 \x01(\v2\x1b.instar.driver.v1.ReadinessR\treadiness\x1a<\n" +
 	"\x0eAddressesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"k\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"S\n" +
+	"\tReadiness\x12\x18\n" +
+	"\achecked\x18\x01 \x01(\bR\achecked\x12\x14\n" +
+	"\x05ready\x18\x02 \x01(\bR\x05ready\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xeb\x02\n" +
+	"\vHealthCheck\x12\x12\n" +
+	"\x04type\x18\x01 \x01(\tR\x04type\x12\x12\n" +
+	"\x04port\x18\x02 \x01(\tR\x04port\x12\x12\n" +
+	"\x04path\x18\x03 \x01(\tR\x04path\x12D\n" +
+	"\aheaders\x18\x04 \x03(\v2*.instar.driver.v1.HealthCheck.HeadersEntryR\aheaders\x12\x16\n" +
+	"\x06status\x18\x05 \x03(\x05R\x06status\x125\n" +
+	"\binterval\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\binterval\x123\n" +
+	"\atimeout\x18\a \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x1a\n" +
+	"\bfailures\x18\b \x01(\x05R\bfailures\x1a:\n" +
+	"\fHeadersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa1\x01\n" +
 	"\x05Drift\x12\x18\n" +
 	"\achanges\x18\x01 \x03(\tR\achanges\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x16\n" +
-	"\x06urgent\x18\x03 \x01(\bR\x06urgent\"z\n" +
+	"\x06urgent\x18\x03 \x01(\bR\x06urgent\x12\x1a\n" +
+	"\bstopping\x18\x04 \x01(\bR\bstopping\x12\x18\n" +
+	"\aunknown\x18\x05 \x01(\tR\aunknown\"z\n" +
 	"\x0eResolveRequest\x126\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1a.instar.driver.v1.ArtifactR\bartifact\x120\n" +
 	"\x04rule\x18\x02 \x01(\v2\x1c.instar.driver.v1.SourceRuleR\x04rule\"R\n" +
@@ -3408,7 +3758,7 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\bartifact\x18\x01 \x01(\v2\x1a.instar.driver.v1.ArtifactR\bartifact\"9\n" +
 	"\rFetchResponse\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\x03R\x04done\x12\x14\n" +
-	"\x05total\x18\x02 \x01(\x03R\x05total\"\xdd\a\n" +
+	"\x05total\x18\x02 \x01(\x03R\x05total\"\xb0\b\n" +
 	"\rCreateRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1e\n" +
@@ -3432,7 +3782,9 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\avolumes\x18\x11 \x03(\v2\x18.instar.driver.v1.VolumeR\avolumes\x12@\n" +
 	"\x05hosts\x18\x12 \x03(\v2*.instar.driver.v1.CreateRequest.HostsEntryR\x05hosts\x12\x18\n" +
 	"\aproject\x18\x13 \x01(\tR\aproject\x12\x10\n" +
-	"\x03dns\x18\x14 \x01(\tR\x03dns\x1a6\n" +
+	"\x03dns\x18\x14 \x01(\tR\x03dns\x125\n" +
+	"\x06checks\x18\x15 \x03(\v2\x1d.instar.driver.v1.HealthCheckR\x06checks\x12\x1a\n" +
+	"\boverlaps\x18\x16 \x01(\bR\boverlaps\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
@@ -3480,12 +3832,13 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\fUsageRequest\x125\n" +
 	"\binterval\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\binterval\"H\n" +
 	"\rUsageResponse\x127\n" +
-	"\asamples\x18\x01 \x03(\v2\x1d.instar.driver.v1.UsageSampleR\asamples\"~\n" +
+	"\asamples\x18\x01 \x03(\v2\x1d.instar.driver.v1.UsageSampleR\asamples\"\x9b\x01\n" +
 	"\vUsageSample\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1b\n" +
 	"\tcpu_nanos\x18\x03 \x01(\x04R\bcpuNanos\x12\x16\n" +
-	"\x06memory\x18\x04 \x01(\x03R\x06memory\"\"\n" +
+	"\x06memory\x18\x04 \x01(\x03R\x06memory\x12\x1b\n" +
+	"\tno_memory\x18\x05 \x01(\tR\bnoMemory\"\"\n" +
 	"\fPruneRequest\x12\x12\n" +
 	"\x04keep\x18\x01 \x03(\tR\x04keep\"%\n" +
 	"\rPruneResponse\x12\x14\n" +
@@ -3555,7 +3908,11 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x16\n" +
 	"\x06stderr\x18\x02 \x01(\bR\x06stderr\x12\x16\n" +
 	"\x06exited\x18\x03 \x01(\bR\x06exited\x12\x12\n" +
-	"\x04code\x18\x04 \x01(\x05R\x04code*\xa1\x01\n" +
+	"\x04code\x18\x04 \x01(\x05R\x04code\"J\n" +
+	"\x13FindObstacleRequest\x123\n" +
+	"\x04spec\x18\x01 \x01(\v2\x1f.instar.driver.v1.CreateRequestR\x04spec\"2\n" +
+	"\x14FindObstacleResponse\x12\x1a\n" +
+	"\bobstacle\x18\x01 \x01(\tR\bobstacle*\xa1\x01\n" +
 	"\rInstanceState\x12\x1e\n" +
 	"\x1aINSTANCE_STATE_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17INSTANCE_STATE_CREATING\x10\x01\x12\x1a\n" +
@@ -3588,7 +3945,9 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\rDescribeImage\x12&.instar.driver.v1.DescribeImageRequest\x1a'.instar.driver.v1.DescribeImageResponse\x12W\n" +
 	"\n" +
 	"FindVolume\x12#.instar.driver.v1.FindVolumeRequest\x1a$.instar.driver.v1.FindVolumeResponse\x12I\n" +
-	"\x04Exec\x12\x1d.instar.driver.v1.ExecRequest\x1a\x1e.instar.driver.v1.ExecResponse(\x010\x01B7Z5github.com/instarhq/instar/sdk/wire/driverv1;driverv1b\x06proto3"
+	"\x04Exec\x12\x1d.instar.driver.v1.ExecRequest\x1a\x1e.instar.driver.v1.ExecResponse(\x010\x012p\n" +
+	"\x0fObstacleService\x12]\n" +
+	"\fFindObstacle\x12%.instar.driver.v1.FindObstacleRequest\x1a&.instar.driver.v1.FindObstacleResponseB7Z5github.com/instarhq/instar/sdk/wire/driverv1;driverv1b\x06proto3"
 
 var (
 	file_instar_driver_v1_compute_proto_rawDescOnce sync.Once
@@ -3603,7 +3962,7 @@ func file_instar_driver_v1_compute_proto_rawDescGZIP() []byte {
 }
 
 var file_instar_driver_v1_compute_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_instar_driver_v1_compute_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
+var file_instar_driver_v1_compute_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
 var file_instar_driver_v1_compute_proto_goTypes = []any{
 	(InstanceState)(0),               // 0: instar.driver.v1.InstanceState
 	(EvidenceKind)(0),                // 1: instar.driver.v1.EvidenceKind
@@ -3613,142 +3972,155 @@ var file_instar_driver_v1_compute_proto_goTypes = []any{
 	(*Volume)(nil),                   // 5: instar.driver.v1.Volume
 	(*Exit)(nil),                     // 6: instar.driver.v1.Exit
 	(*Instance)(nil),                 // 7: instar.driver.v1.Instance
-	(*Drift)(nil),                    // 8: instar.driver.v1.Drift
-	(*ResolveRequest)(nil),           // 9: instar.driver.v1.ResolveRequest
-	(*SourceRule)(nil),               // 10: instar.driver.v1.SourceRule
-	(*ResolveResponse)(nil),          // 11: instar.driver.v1.ResolveResponse
-	(*FetchRequest)(nil),             // 12: instar.driver.v1.FetchRequest
-	(*FetchResponse)(nil),            // 13: instar.driver.v1.FetchResponse
-	(*CreateRequest)(nil),            // 14: instar.driver.v1.CreateRequest
-	(*AttachRequest)(nil),            // 15: instar.driver.v1.AttachRequest
-	(*AttachResponse)(nil),           // 16: instar.driver.v1.AttachResponse
-	(*CreateResponse)(nil),           // 17: instar.driver.v1.CreateResponse
-	(*DestroyRequest)(nil),           // 18: instar.driver.v1.DestroyRequest
-	(*DestroyResponse)(nil),          // 19: instar.driver.v1.DestroyResponse
-	(*InspectRequest)(nil),           // 20: instar.driver.v1.InspectRequest
-	(*InspectResponse)(nil),          // 21: instar.driver.v1.InspectResponse
-	(*ListRequest)(nil),              // 22: instar.driver.v1.ListRequest
-	(*ListResponse)(nil),             // 23: instar.driver.v1.ListResponse
-	(*WatchRequest)(nil),             // 24: instar.driver.v1.WatchRequest
-	(*WatchResponse)(nil),            // 25: instar.driver.v1.WatchResponse
-	(*LogsRequest)(nil),              // 26: instar.driver.v1.LogsRequest
-	(*LogsResponse)(nil),             // 27: instar.driver.v1.LogsResponse
-	(*UsageRequest)(nil),             // 28: instar.driver.v1.UsageRequest
-	(*UsageResponse)(nil),            // 29: instar.driver.v1.UsageResponse
-	(*UsageSample)(nil),              // 30: instar.driver.v1.UsageSample
-	(*PruneRequest)(nil),             // 31: instar.driver.v1.PruneRequest
-	(*PruneResponse)(nil),            // 32: instar.driver.v1.PruneResponse
-	(*ExportArtifactRequest)(nil),    // 33: instar.driver.v1.ExportArtifactRequest
-	(*ExportArtifactResponse)(nil),   // 34: instar.driver.v1.ExportArtifactResponse
-	(*ImportArtifactRequest)(nil),    // 35: instar.driver.v1.ImportArtifactRequest
-	(*ImportArtifactResponse)(nil),   // 36: instar.driver.v1.ImportArtifactResponse
-	(*FindEvidenceRequest)(nil),      // 37: instar.driver.v1.FindEvidenceRequest
-	(*FindEvidenceResponse)(nil),     // 38: instar.driver.v1.FindEvidenceResponse
-	(*ListVersionsRequest)(nil),      // 39: instar.driver.v1.ListVersionsRequest
-	(*ListVersionsResponse)(nil),     // 40: instar.driver.v1.ListVersionsResponse
-	(*CheckWorkloadRequest)(nil),     // 41: instar.driver.v1.CheckWorkloadRequest
-	(*CheckWorkloadResponse)(nil),    // 42: instar.driver.v1.CheckWorkloadResponse
-	(*RunHealthCommandRequest)(nil),  // 43: instar.driver.v1.RunHealthCommandRequest
-	(*RunHealthCommandResponse)(nil), // 44: instar.driver.v1.RunHealthCommandResponse
-	(*DescribeImageRequest)(nil),     // 45: instar.driver.v1.DescribeImageRequest
-	(*DescribeImageResponse)(nil),    // 46: instar.driver.v1.DescribeImageResponse
-	(*FindVolumeRequest)(nil),        // 47: instar.driver.v1.FindVolumeRequest
-	(*FindVolumeResponse)(nil),       // 48: instar.driver.v1.FindVolumeResponse
-	(*VolumeWriter)(nil),             // 49: instar.driver.v1.VolumeWriter
-	(*ExecRequest)(nil),              // 50: instar.driver.v1.ExecRequest
-	(*ExecResponse)(nil),             // 51: instar.driver.v1.ExecResponse
-	nil,                              // 52: instar.driver.v1.Instance.AddressesEntry
-	nil,                              // 53: instar.driver.v1.CreateRequest.EnvEntry
-	nil,                              // 54: instar.driver.v1.CreateRequest.SecretsEntry
-	nil,                              // 55: instar.driver.v1.CreateRequest.HostsEntry
-	(*timestamppb.Timestamp)(nil),    // 56: google.protobuf.Timestamp
-	(*Resources)(nil),                // 57: instar.driver.v1.Resources
-	(*durationpb.Duration)(nil),      // 58: google.protobuf.Duration
+	(*Readiness)(nil),                // 8: instar.driver.v1.Readiness
+	(*HealthCheck)(nil),              // 9: instar.driver.v1.HealthCheck
+	(*Drift)(nil),                    // 10: instar.driver.v1.Drift
+	(*ResolveRequest)(nil),           // 11: instar.driver.v1.ResolveRequest
+	(*SourceRule)(nil),               // 12: instar.driver.v1.SourceRule
+	(*ResolveResponse)(nil),          // 13: instar.driver.v1.ResolveResponse
+	(*FetchRequest)(nil),             // 14: instar.driver.v1.FetchRequest
+	(*FetchResponse)(nil),            // 15: instar.driver.v1.FetchResponse
+	(*CreateRequest)(nil),            // 16: instar.driver.v1.CreateRequest
+	(*AttachRequest)(nil),            // 17: instar.driver.v1.AttachRequest
+	(*AttachResponse)(nil),           // 18: instar.driver.v1.AttachResponse
+	(*CreateResponse)(nil),           // 19: instar.driver.v1.CreateResponse
+	(*DestroyRequest)(nil),           // 20: instar.driver.v1.DestroyRequest
+	(*DestroyResponse)(nil),          // 21: instar.driver.v1.DestroyResponse
+	(*InspectRequest)(nil),           // 22: instar.driver.v1.InspectRequest
+	(*InspectResponse)(nil),          // 23: instar.driver.v1.InspectResponse
+	(*ListRequest)(nil),              // 24: instar.driver.v1.ListRequest
+	(*ListResponse)(nil),             // 25: instar.driver.v1.ListResponse
+	(*WatchRequest)(nil),             // 26: instar.driver.v1.WatchRequest
+	(*WatchResponse)(nil),            // 27: instar.driver.v1.WatchResponse
+	(*LogsRequest)(nil),              // 28: instar.driver.v1.LogsRequest
+	(*LogsResponse)(nil),             // 29: instar.driver.v1.LogsResponse
+	(*UsageRequest)(nil),             // 30: instar.driver.v1.UsageRequest
+	(*UsageResponse)(nil),            // 31: instar.driver.v1.UsageResponse
+	(*UsageSample)(nil),              // 32: instar.driver.v1.UsageSample
+	(*PruneRequest)(nil),             // 33: instar.driver.v1.PruneRequest
+	(*PruneResponse)(nil),            // 34: instar.driver.v1.PruneResponse
+	(*ExportArtifactRequest)(nil),    // 35: instar.driver.v1.ExportArtifactRequest
+	(*ExportArtifactResponse)(nil),   // 36: instar.driver.v1.ExportArtifactResponse
+	(*ImportArtifactRequest)(nil),    // 37: instar.driver.v1.ImportArtifactRequest
+	(*ImportArtifactResponse)(nil),   // 38: instar.driver.v1.ImportArtifactResponse
+	(*FindEvidenceRequest)(nil),      // 39: instar.driver.v1.FindEvidenceRequest
+	(*FindEvidenceResponse)(nil),     // 40: instar.driver.v1.FindEvidenceResponse
+	(*ListVersionsRequest)(nil),      // 41: instar.driver.v1.ListVersionsRequest
+	(*ListVersionsResponse)(nil),     // 42: instar.driver.v1.ListVersionsResponse
+	(*CheckWorkloadRequest)(nil),     // 43: instar.driver.v1.CheckWorkloadRequest
+	(*CheckWorkloadResponse)(nil),    // 44: instar.driver.v1.CheckWorkloadResponse
+	(*RunHealthCommandRequest)(nil),  // 45: instar.driver.v1.RunHealthCommandRequest
+	(*RunHealthCommandResponse)(nil), // 46: instar.driver.v1.RunHealthCommandResponse
+	(*DescribeImageRequest)(nil),     // 47: instar.driver.v1.DescribeImageRequest
+	(*DescribeImageResponse)(nil),    // 48: instar.driver.v1.DescribeImageResponse
+	(*FindVolumeRequest)(nil),        // 49: instar.driver.v1.FindVolumeRequest
+	(*FindVolumeResponse)(nil),       // 50: instar.driver.v1.FindVolumeResponse
+	(*VolumeWriter)(nil),             // 51: instar.driver.v1.VolumeWriter
+	(*ExecRequest)(nil),              // 52: instar.driver.v1.ExecRequest
+	(*ExecResponse)(nil),             // 53: instar.driver.v1.ExecResponse
+	(*FindObstacleRequest)(nil),      // 54: instar.driver.v1.FindObstacleRequest
+	(*FindObstacleResponse)(nil),     // 55: instar.driver.v1.FindObstacleResponse
+	nil,                              // 56: instar.driver.v1.Instance.AddressesEntry
+	nil,                              // 57: instar.driver.v1.HealthCheck.HeadersEntry
+	nil,                              // 58: instar.driver.v1.CreateRequest.EnvEntry
+	nil,                              // 59: instar.driver.v1.CreateRequest.SecretsEntry
+	nil,                              // 60: instar.driver.v1.CreateRequest.HostsEntry
+	(*timestamppb.Timestamp)(nil),    // 61: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),      // 62: google.protobuf.Duration
+	(*Resources)(nil),                // 63: instar.driver.v1.Resources
 }
 var file_instar_driver_v1_compute_proto_depIdxs = []int32{
-	56, // 0: instar.driver.v1.Exit.at:type_name -> google.protobuf.Timestamp
+	61, // 0: instar.driver.v1.Exit.at:type_name -> google.protobuf.Timestamp
 	0,  // 1: instar.driver.v1.Instance.state:type_name -> instar.driver.v1.InstanceState
-	52, // 2: instar.driver.v1.Instance.addresses:type_name -> instar.driver.v1.Instance.AddressesEntry
-	56, // 3: instar.driver.v1.Instance.created:type_name -> google.protobuf.Timestamp
+	56, // 2: instar.driver.v1.Instance.addresses:type_name -> instar.driver.v1.Instance.AddressesEntry
+	61, // 3: instar.driver.v1.Instance.created:type_name -> google.protobuf.Timestamp
 	6,  // 4: instar.driver.v1.Instance.exit:type_name -> instar.driver.v1.Exit
-	8,  // 5: instar.driver.v1.Instance.drift:type_name -> instar.driver.v1.Drift
-	56, // 6: instar.driver.v1.Drift.since:type_name -> google.protobuf.Timestamp
-	2,  // 7: instar.driver.v1.ResolveRequest.artifact:type_name -> instar.driver.v1.Artifact
-	10, // 8: instar.driver.v1.ResolveRequest.rule:type_name -> instar.driver.v1.SourceRule
-	2,  // 9: instar.driver.v1.ResolveResponse.artifact:type_name -> instar.driver.v1.Artifact
-	2,  // 10: instar.driver.v1.FetchRequest.artifact:type_name -> instar.driver.v1.Artifact
-	2,  // 11: instar.driver.v1.CreateRequest.artifact:type_name -> instar.driver.v1.Artifact
-	53, // 12: instar.driver.v1.CreateRequest.env:type_name -> instar.driver.v1.CreateRequest.EnvEntry
-	3,  // 13: instar.driver.v1.CreateRequest.ports:type_name -> instar.driver.v1.Port
-	57, // 14: instar.driver.v1.CreateRequest.resources:type_name -> instar.driver.v1.Resources
-	4,  // 15: instar.driver.v1.CreateRequest.mounts:type_name -> instar.driver.v1.Mount
-	58, // 16: instar.driver.v1.CreateRequest.grace:type_name -> google.protobuf.Duration
-	54, // 17: instar.driver.v1.CreateRequest.secrets:type_name -> instar.driver.v1.CreateRequest.SecretsEntry
-	5,  // 18: instar.driver.v1.CreateRequest.volumes:type_name -> instar.driver.v1.Volume
-	55, // 19: instar.driver.v1.CreateRequest.hosts:type_name -> instar.driver.v1.CreateRequest.HostsEntry
-	7,  // 20: instar.driver.v1.CreateResponse.instance:type_name -> instar.driver.v1.Instance
-	58, // 21: instar.driver.v1.DestroyRequest.grace:type_name -> google.protobuf.Duration
-	7,  // 22: instar.driver.v1.InspectResponse.instance:type_name -> instar.driver.v1.Instance
-	7,  // 23: instar.driver.v1.ListResponse.instances:type_name -> instar.driver.v1.Instance
-	7,  // 24: instar.driver.v1.WatchResponse.instance:type_name -> instar.driver.v1.Instance
-	56, // 25: instar.driver.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
-	58, // 26: instar.driver.v1.UsageRequest.interval:type_name -> google.protobuf.Duration
-	30, // 27: instar.driver.v1.UsageResponse.samples:type_name -> instar.driver.v1.UsageSample
-	56, // 28: instar.driver.v1.UsageSample.at:type_name -> google.protobuf.Timestamp
-	2,  // 29: instar.driver.v1.FindEvidenceRequest.artifact:type_name -> instar.driver.v1.Artifact
-	1,  // 30: instar.driver.v1.FindEvidenceRequest.kinds:type_name -> instar.driver.v1.EvidenceKind
-	10, // 31: instar.driver.v1.FindEvidenceRequest.rule:type_name -> instar.driver.v1.SourceRule
-	1,  // 32: instar.driver.v1.FindEvidenceResponse.kind:type_name -> instar.driver.v1.EvidenceKind
-	14, // 33: instar.driver.v1.CheckWorkloadRequest.spec:type_name -> instar.driver.v1.CreateRequest
-	14, // 34: instar.driver.v1.RunHealthCommandRequest.spec:type_name -> instar.driver.v1.CreateRequest
-	58, // 35: instar.driver.v1.RunHealthCommandRequest.timeout:type_name -> google.protobuf.Duration
-	2,  // 36: instar.driver.v1.DescribeImageRequest.artifact:type_name -> instar.driver.v1.Artifact
-	49, // 37: instar.driver.v1.FindVolumeResponse.writers:type_name -> instar.driver.v1.VolumeWriter
-	9,  // 38: instar.driver.v1.ComputeService.Resolve:input_type -> instar.driver.v1.ResolveRequest
-	12, // 39: instar.driver.v1.ComputeService.Fetch:input_type -> instar.driver.v1.FetchRequest
-	14, // 40: instar.driver.v1.ComputeService.Create:input_type -> instar.driver.v1.CreateRequest
-	18, // 41: instar.driver.v1.ComputeService.Destroy:input_type -> instar.driver.v1.DestroyRequest
-	20, // 42: instar.driver.v1.ComputeService.Inspect:input_type -> instar.driver.v1.InspectRequest
-	22, // 43: instar.driver.v1.ComputeService.List:input_type -> instar.driver.v1.ListRequest
-	24, // 44: instar.driver.v1.ComputeService.Watch:input_type -> instar.driver.v1.WatchRequest
-	26, // 45: instar.driver.v1.ComputeService.Logs:input_type -> instar.driver.v1.LogsRequest
-	28, // 46: instar.driver.v1.ComputeService.Usage:input_type -> instar.driver.v1.UsageRequest
-	31, // 47: instar.driver.v1.ComputeService.Prune:input_type -> instar.driver.v1.PruneRequest
-	33, // 48: instar.driver.v1.ComputeService.ExportArtifact:input_type -> instar.driver.v1.ExportArtifactRequest
-	35, // 49: instar.driver.v1.ComputeService.ImportArtifact:input_type -> instar.driver.v1.ImportArtifactRequest
-	15, // 50: instar.driver.v1.ComputeService.Attach:input_type -> instar.driver.v1.AttachRequest
-	37, // 51: instar.driver.v1.ComputeService.FindEvidence:input_type -> instar.driver.v1.FindEvidenceRequest
-	39, // 52: instar.driver.v1.ComputeService.ListVersions:input_type -> instar.driver.v1.ListVersionsRequest
-	41, // 53: instar.driver.v1.ComputeService.CheckWorkload:input_type -> instar.driver.v1.CheckWorkloadRequest
-	43, // 54: instar.driver.v1.ComputeService.RunHealthCommand:input_type -> instar.driver.v1.RunHealthCommandRequest
-	45, // 55: instar.driver.v1.ContainerService.DescribeImage:input_type -> instar.driver.v1.DescribeImageRequest
-	47, // 56: instar.driver.v1.ContainerService.FindVolume:input_type -> instar.driver.v1.FindVolumeRequest
-	50, // 57: instar.driver.v1.ContainerService.Exec:input_type -> instar.driver.v1.ExecRequest
-	11, // 58: instar.driver.v1.ComputeService.Resolve:output_type -> instar.driver.v1.ResolveResponse
-	13, // 59: instar.driver.v1.ComputeService.Fetch:output_type -> instar.driver.v1.FetchResponse
-	17, // 60: instar.driver.v1.ComputeService.Create:output_type -> instar.driver.v1.CreateResponse
-	19, // 61: instar.driver.v1.ComputeService.Destroy:output_type -> instar.driver.v1.DestroyResponse
-	21, // 62: instar.driver.v1.ComputeService.Inspect:output_type -> instar.driver.v1.InspectResponse
-	23, // 63: instar.driver.v1.ComputeService.List:output_type -> instar.driver.v1.ListResponse
-	25, // 64: instar.driver.v1.ComputeService.Watch:output_type -> instar.driver.v1.WatchResponse
-	27, // 65: instar.driver.v1.ComputeService.Logs:output_type -> instar.driver.v1.LogsResponse
-	29, // 66: instar.driver.v1.ComputeService.Usage:output_type -> instar.driver.v1.UsageResponse
-	32, // 67: instar.driver.v1.ComputeService.Prune:output_type -> instar.driver.v1.PruneResponse
-	34, // 68: instar.driver.v1.ComputeService.ExportArtifact:output_type -> instar.driver.v1.ExportArtifactResponse
-	36, // 69: instar.driver.v1.ComputeService.ImportArtifact:output_type -> instar.driver.v1.ImportArtifactResponse
-	16, // 70: instar.driver.v1.ComputeService.Attach:output_type -> instar.driver.v1.AttachResponse
-	38, // 71: instar.driver.v1.ComputeService.FindEvidence:output_type -> instar.driver.v1.FindEvidenceResponse
-	40, // 72: instar.driver.v1.ComputeService.ListVersions:output_type -> instar.driver.v1.ListVersionsResponse
-	42, // 73: instar.driver.v1.ComputeService.CheckWorkload:output_type -> instar.driver.v1.CheckWorkloadResponse
-	44, // 74: instar.driver.v1.ComputeService.RunHealthCommand:output_type -> instar.driver.v1.RunHealthCommandResponse
-	46, // 75: instar.driver.v1.ContainerService.DescribeImage:output_type -> instar.driver.v1.DescribeImageResponse
-	48, // 76: instar.driver.v1.ContainerService.FindVolume:output_type -> instar.driver.v1.FindVolumeResponse
-	51, // 77: instar.driver.v1.ContainerService.Exec:output_type -> instar.driver.v1.ExecResponse
-	58, // [58:78] is the sub-list for method output_type
-	38, // [38:58] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	10, // 5: instar.driver.v1.Instance.drift:type_name -> instar.driver.v1.Drift
+	8,  // 6: instar.driver.v1.Instance.readiness:type_name -> instar.driver.v1.Readiness
+	57, // 7: instar.driver.v1.HealthCheck.headers:type_name -> instar.driver.v1.HealthCheck.HeadersEntry
+	62, // 8: instar.driver.v1.HealthCheck.interval:type_name -> google.protobuf.Duration
+	62, // 9: instar.driver.v1.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	61, // 10: instar.driver.v1.Drift.since:type_name -> google.protobuf.Timestamp
+	2,  // 11: instar.driver.v1.ResolveRequest.artifact:type_name -> instar.driver.v1.Artifact
+	12, // 12: instar.driver.v1.ResolveRequest.rule:type_name -> instar.driver.v1.SourceRule
+	2,  // 13: instar.driver.v1.ResolveResponse.artifact:type_name -> instar.driver.v1.Artifact
+	2,  // 14: instar.driver.v1.FetchRequest.artifact:type_name -> instar.driver.v1.Artifact
+	2,  // 15: instar.driver.v1.CreateRequest.artifact:type_name -> instar.driver.v1.Artifact
+	58, // 16: instar.driver.v1.CreateRequest.env:type_name -> instar.driver.v1.CreateRequest.EnvEntry
+	3,  // 17: instar.driver.v1.CreateRequest.ports:type_name -> instar.driver.v1.Port
+	63, // 18: instar.driver.v1.CreateRequest.resources:type_name -> instar.driver.v1.Resources
+	4,  // 19: instar.driver.v1.CreateRequest.mounts:type_name -> instar.driver.v1.Mount
+	62, // 20: instar.driver.v1.CreateRequest.grace:type_name -> google.protobuf.Duration
+	59, // 21: instar.driver.v1.CreateRequest.secrets:type_name -> instar.driver.v1.CreateRequest.SecretsEntry
+	5,  // 22: instar.driver.v1.CreateRequest.volumes:type_name -> instar.driver.v1.Volume
+	60, // 23: instar.driver.v1.CreateRequest.hosts:type_name -> instar.driver.v1.CreateRequest.HostsEntry
+	9,  // 24: instar.driver.v1.CreateRequest.checks:type_name -> instar.driver.v1.HealthCheck
+	7,  // 25: instar.driver.v1.CreateResponse.instance:type_name -> instar.driver.v1.Instance
+	62, // 26: instar.driver.v1.DestroyRequest.grace:type_name -> google.protobuf.Duration
+	7,  // 27: instar.driver.v1.InspectResponse.instance:type_name -> instar.driver.v1.Instance
+	7,  // 28: instar.driver.v1.ListResponse.instances:type_name -> instar.driver.v1.Instance
+	7,  // 29: instar.driver.v1.WatchResponse.instance:type_name -> instar.driver.v1.Instance
+	61, // 30: instar.driver.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
+	62, // 31: instar.driver.v1.UsageRequest.interval:type_name -> google.protobuf.Duration
+	32, // 32: instar.driver.v1.UsageResponse.samples:type_name -> instar.driver.v1.UsageSample
+	61, // 33: instar.driver.v1.UsageSample.at:type_name -> google.protobuf.Timestamp
+	2,  // 34: instar.driver.v1.FindEvidenceRequest.artifact:type_name -> instar.driver.v1.Artifact
+	1,  // 35: instar.driver.v1.FindEvidenceRequest.kinds:type_name -> instar.driver.v1.EvidenceKind
+	12, // 36: instar.driver.v1.FindEvidenceRequest.rule:type_name -> instar.driver.v1.SourceRule
+	1,  // 37: instar.driver.v1.FindEvidenceResponse.kind:type_name -> instar.driver.v1.EvidenceKind
+	16, // 38: instar.driver.v1.CheckWorkloadRequest.spec:type_name -> instar.driver.v1.CreateRequest
+	16, // 39: instar.driver.v1.RunHealthCommandRequest.spec:type_name -> instar.driver.v1.CreateRequest
+	62, // 40: instar.driver.v1.RunHealthCommandRequest.timeout:type_name -> google.protobuf.Duration
+	2,  // 41: instar.driver.v1.DescribeImageRequest.artifact:type_name -> instar.driver.v1.Artifact
+	51, // 42: instar.driver.v1.FindVolumeResponse.writers:type_name -> instar.driver.v1.VolumeWriter
+	16, // 43: instar.driver.v1.FindObstacleRequest.spec:type_name -> instar.driver.v1.CreateRequest
+	11, // 44: instar.driver.v1.ComputeService.Resolve:input_type -> instar.driver.v1.ResolveRequest
+	14, // 45: instar.driver.v1.ComputeService.Fetch:input_type -> instar.driver.v1.FetchRequest
+	16, // 46: instar.driver.v1.ComputeService.Create:input_type -> instar.driver.v1.CreateRequest
+	20, // 47: instar.driver.v1.ComputeService.Destroy:input_type -> instar.driver.v1.DestroyRequest
+	22, // 48: instar.driver.v1.ComputeService.Inspect:input_type -> instar.driver.v1.InspectRequest
+	24, // 49: instar.driver.v1.ComputeService.List:input_type -> instar.driver.v1.ListRequest
+	26, // 50: instar.driver.v1.ComputeService.Watch:input_type -> instar.driver.v1.WatchRequest
+	28, // 51: instar.driver.v1.ComputeService.Logs:input_type -> instar.driver.v1.LogsRequest
+	30, // 52: instar.driver.v1.ComputeService.Usage:input_type -> instar.driver.v1.UsageRequest
+	33, // 53: instar.driver.v1.ComputeService.Prune:input_type -> instar.driver.v1.PruneRequest
+	35, // 54: instar.driver.v1.ComputeService.ExportArtifact:input_type -> instar.driver.v1.ExportArtifactRequest
+	37, // 55: instar.driver.v1.ComputeService.ImportArtifact:input_type -> instar.driver.v1.ImportArtifactRequest
+	17, // 56: instar.driver.v1.ComputeService.Attach:input_type -> instar.driver.v1.AttachRequest
+	39, // 57: instar.driver.v1.ComputeService.FindEvidence:input_type -> instar.driver.v1.FindEvidenceRequest
+	41, // 58: instar.driver.v1.ComputeService.ListVersions:input_type -> instar.driver.v1.ListVersionsRequest
+	43, // 59: instar.driver.v1.ComputeService.CheckWorkload:input_type -> instar.driver.v1.CheckWorkloadRequest
+	45, // 60: instar.driver.v1.ComputeService.RunHealthCommand:input_type -> instar.driver.v1.RunHealthCommandRequest
+	47, // 61: instar.driver.v1.ContainerService.DescribeImage:input_type -> instar.driver.v1.DescribeImageRequest
+	49, // 62: instar.driver.v1.ContainerService.FindVolume:input_type -> instar.driver.v1.FindVolumeRequest
+	52, // 63: instar.driver.v1.ContainerService.Exec:input_type -> instar.driver.v1.ExecRequest
+	54, // 64: instar.driver.v1.ObstacleService.FindObstacle:input_type -> instar.driver.v1.FindObstacleRequest
+	13, // 65: instar.driver.v1.ComputeService.Resolve:output_type -> instar.driver.v1.ResolveResponse
+	15, // 66: instar.driver.v1.ComputeService.Fetch:output_type -> instar.driver.v1.FetchResponse
+	19, // 67: instar.driver.v1.ComputeService.Create:output_type -> instar.driver.v1.CreateResponse
+	21, // 68: instar.driver.v1.ComputeService.Destroy:output_type -> instar.driver.v1.DestroyResponse
+	23, // 69: instar.driver.v1.ComputeService.Inspect:output_type -> instar.driver.v1.InspectResponse
+	25, // 70: instar.driver.v1.ComputeService.List:output_type -> instar.driver.v1.ListResponse
+	27, // 71: instar.driver.v1.ComputeService.Watch:output_type -> instar.driver.v1.WatchResponse
+	29, // 72: instar.driver.v1.ComputeService.Logs:output_type -> instar.driver.v1.LogsResponse
+	31, // 73: instar.driver.v1.ComputeService.Usage:output_type -> instar.driver.v1.UsageResponse
+	34, // 74: instar.driver.v1.ComputeService.Prune:output_type -> instar.driver.v1.PruneResponse
+	36, // 75: instar.driver.v1.ComputeService.ExportArtifact:output_type -> instar.driver.v1.ExportArtifactResponse
+	38, // 76: instar.driver.v1.ComputeService.ImportArtifact:output_type -> instar.driver.v1.ImportArtifactResponse
+	18, // 77: instar.driver.v1.ComputeService.Attach:output_type -> instar.driver.v1.AttachResponse
+	40, // 78: instar.driver.v1.ComputeService.FindEvidence:output_type -> instar.driver.v1.FindEvidenceResponse
+	42, // 79: instar.driver.v1.ComputeService.ListVersions:output_type -> instar.driver.v1.ListVersionsResponse
+	44, // 80: instar.driver.v1.ComputeService.CheckWorkload:output_type -> instar.driver.v1.CheckWorkloadResponse
+	46, // 81: instar.driver.v1.ComputeService.RunHealthCommand:output_type -> instar.driver.v1.RunHealthCommandResponse
+	48, // 82: instar.driver.v1.ContainerService.DescribeImage:output_type -> instar.driver.v1.DescribeImageResponse
+	50, // 83: instar.driver.v1.ContainerService.FindVolume:output_type -> instar.driver.v1.FindVolumeResponse
+	53, // 84: instar.driver.v1.ContainerService.Exec:output_type -> instar.driver.v1.ExecResponse
+	55, // 85: instar.driver.v1.ObstacleService.FindObstacle:output_type -> instar.driver.v1.FindObstacleResponse
+	65, // [65:86] is the sub-list for method output_type
+	44, // [44:65] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_instar_driver_v1_compute_proto_init() }
@@ -3763,9 +4135,9 @@ func file_instar_driver_v1_compute_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_instar_driver_v1_compute_proto_rawDesc), len(file_instar_driver_v1_compute_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   54,
+			NumMessages:   59,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   3,
 		},
 		GoTypes:           file_instar_driver_v1_compute_proto_goTypes,
 		DependencyIndexes: file_instar_driver_v1_compute_proto_depIdxs,

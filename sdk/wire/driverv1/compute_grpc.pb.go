@@ -94,9 +94,9 @@ type ComputeServiceClient interface {
 	// Errors: NOT_FOUND if the instance does not exist; UNSUPPORTED without the capability.
 	Logs(ctx context.Context, in *LogsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[LogsResponse], error)
 	// Usage sends the resource usage of all running instances immediately and then every interval, until the call is
-	// cancelled. Only with capability "usage".
+	// cancelled. Only with capability "usage". An instance whose CPU time is unknown has no sample.
 	//
-	// Errors: UNSUPPORTED without the capability.
+	// Errors: UNSUPPORTED without the capability; UNAVAILABLE if nothing can be measured. The status shows the message.
 	Usage(ctx context.Context, in *UsageRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[UsageResponse], error)
 	// Prune removes the fetched artifacts that no instance uses and that are not in keep. Idempotent. Limit: 1 h.
 	//
@@ -442,9 +442,9 @@ type ComputeServiceServer interface {
 	// Errors: NOT_FOUND if the instance does not exist; UNSUPPORTED without the capability.
 	Logs(*LogsRequest, grpc.ServerStreamingServer[LogsResponse]) error
 	// Usage sends the resource usage of all running instances immediately and then every interval, until the call is
-	// cancelled. Only with capability "usage".
+	// cancelled. Only with capability "usage". An instance whose CPU time is unknown has no sample.
 	//
-	// Errors: UNSUPPORTED without the capability.
+	// Errors: UNSUPPORTED without the capability; UNAVAILABLE if nothing can be measured. The status shows the message.
 	Usage(*UsageRequest, grpc.ServerStreamingServer[UsageResponse]) error
 	// Prune removes the fetched artifacts that no instance uses and that are not in keep. Idempotent. Limit: 1 h.
 	//
@@ -1112,5 +1112,119 @@ var ContainerService_ServiceDesc = grpc.ServiceDesc{
 			ClientStreams: true,
 		},
 	},
+	Metadata: "instar/driver/v1/compute.proto",
+}
+
+const (
+	ObstacleService_FindObstacle_FullMethodName = "/instar.driver.v1.ObstacleService/FindObstacle"
+)
+
+// ObstacleServiceClient is the client API for ObstacleService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// ObstacleService is optional for a compute driver.
+type ObstacleServiceClient interface {
+	// FindObstacle says why an instance could not start now, even after the others of its service have ended. It creates
+	// nothing. The daemon does not end an instance for such a successor. Only with capability "obstacles". Limit: 30 s.
+	//
+	// Errors: UNAVAILABLE if the backend does not tell.
+	FindObstacle(ctx context.Context, in *FindObstacleRequest, opts ...grpc.CallOption) (*FindObstacleResponse, error)
+}
+
+type obstacleServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewObstacleServiceClient(cc grpc.ClientConnInterface) ObstacleServiceClient {
+	return &obstacleServiceClient{cc}
+}
+
+func (c *obstacleServiceClient) FindObstacle(ctx context.Context, in *FindObstacleRequest, opts ...grpc.CallOption) (*FindObstacleResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FindObstacleResponse)
+	err := c.cc.Invoke(ctx, ObstacleService_FindObstacle_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// ObstacleServiceServer is the server API for ObstacleService service.
+// All implementations must embed UnimplementedObstacleServiceServer
+// for forward compatibility.
+//
+// ObstacleService is optional for a compute driver.
+type ObstacleServiceServer interface {
+	// FindObstacle says why an instance could not start now, even after the others of its service have ended. It creates
+	// nothing. The daemon does not end an instance for such a successor. Only with capability "obstacles". Limit: 30 s.
+	//
+	// Errors: UNAVAILABLE if the backend does not tell.
+	FindObstacle(context.Context, *FindObstacleRequest) (*FindObstacleResponse, error)
+	mustEmbedUnimplementedObstacleServiceServer()
+}
+
+// UnimplementedObstacleServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedObstacleServiceServer struct{}
+
+func (UnimplementedObstacleServiceServer) FindObstacle(context.Context, *FindObstacleRequest) (*FindObstacleResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FindObstacle not implemented")
+}
+func (UnimplementedObstacleServiceServer) mustEmbedUnimplementedObstacleServiceServer() {}
+func (UnimplementedObstacleServiceServer) testEmbeddedByValue()                         {}
+
+// UnsafeObstacleServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to ObstacleServiceServer will
+// result in compilation errors.
+type UnsafeObstacleServiceServer interface {
+	mustEmbedUnimplementedObstacleServiceServer()
+}
+
+func RegisterObstacleServiceServer(s grpc.ServiceRegistrar, srv ObstacleServiceServer) {
+	// If the following call panics, it indicates UnimplementedObstacleServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&ObstacleService_ServiceDesc, srv)
+}
+
+func _ObstacleService_FindObstacle_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindObstacleRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ObstacleServiceServer).FindObstacle(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ObstacleService_FindObstacle_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ObstacleServiceServer).FindObstacle(ctx, req.(*FindObstacleRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// ObstacleService_ServiceDesc is the grpc.ServiceDesc for ObstacleService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var ObstacleService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "instar.driver.v1.ObstacleService",
+	HandlerType: (*ObstacleServiceServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "FindObstacle",
+			Handler:    _ObstacleService_FindObstacle_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
 	Metadata: "instar/driver/v1/compute.proto",
 }

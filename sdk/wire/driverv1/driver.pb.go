@@ -344,11 +344,13 @@ type DescribeResponse struct {
 	// (ExportArtifact, ImportArtifact), "evidence" (FindEvidence), "command" (CreateRequest.command), "terminal" (Attach),
 	// "secrets" (CreateRequest.secrets, Mount.secret), "volumes" (CreateRequest.volumes), "engine-volumes" (Volume.source),
 	// "health-command" (RunHealthCommand), "expand-mounts" (Mount.expand),
+	// "obstacles" (FindObstacle), "readiness" (Instance.readiness), "recipes" (artifacts lack the software that runs),
 	// "freeze" (Instance.cgroup), "origins" (Evidence.digest of a signature may be that of the file or
 	// manifest from which the artifact was unpacked), "hosts" (CreateRequest.hosts), "projects" (CreateRequest.project
 	// and dns, Instance.ip), "images" (DescribeImage), "find-volumes" (FindVolume), "exec" (Exec).
 	// Traffic: "http" and "tcp" (listeners), "tls" (listeners with TLS), "hold" (Hold, Release), "latencies"
-	// (CountLatencies), "sticky" (Route.sticky), "wildcard-hosts" (Route.host); for Route.filters "allow", "rate-limit",
+	// (CountLatencies), "route-check" (CheckRoute),
+	// "sticky" (Route.sticky), "wildcard-hosts" (Route.host); for Route.filters "allow", "rate-limit",
 	// "redirect", "exact-redirect", "maintenance", "basic-auth", "forward-auth",
 	// "strip-prefix", "headers", "compress", "pages" and
 	// "proxy-protocol". Metrics: "write" (Write). The daemon does not use features that are not

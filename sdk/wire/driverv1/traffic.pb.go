@@ -1671,6 +1671,89 @@ func (x *LatencyCount) GetRequests() uint64 {
 	return 0
 }
 
+// CheckRouteRequest has the declaration.
+type CheckRouteRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Without pools and filters.
+	Route         *Route `protobuf:"bytes,1,opt,name=route,proto3" json:"route,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckRouteRequest) Reset() {
+	*x = CheckRouteRequest{}
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckRouteRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckRouteRequest) ProtoMessage() {}
+
+func (x *CheckRouteRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckRouteRequest.ProtoReflect.Descriptor instead.
+func (*CheckRouteRequest) Descriptor() ([]byte, []int) {
+	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *CheckRouteRequest) GetRoute() *Route {
+	if x != nil {
+		return x.Route
+	}
+	return nil
+}
+
+// CheckRouteResponse means that the driver has found no mistake.
+type CheckRouteResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckRouteResponse) Reset() {
+	*x = CheckRouteResponse{}
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckRouteResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckRouteResponse) ProtoMessage() {}
+
+func (x *CheckRouteResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckRouteResponse.ProtoReflect.Descriptor instead.
+func (*CheckRouteResponse) Descriptor() ([]byte, []int) {
+	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{26}
+}
+
 var File_instar_driver_v1_traffic_proto protoreflect.FileDescriptor
 
 const file_instar_driver_v1_traffic_proto_rawDesc = "" +
@@ -1774,7 +1857,10 @@ const file_instar_driver_v1_traffic_proto_rawDesc = "" +
 	"\x06counts\x18\x03 \x03(\v2\x1e.instar.driver.v1.LatencyCountR\x06counts\"Z\n" +
 	"\fLatencyCount\x12.\n" +
 	"\x05up_to\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x04upTo\x12\x1a\n" +
-	"\brequests\x18\x02 \x01(\x04R\brequests*I\n" +
+	"\brequests\x18\x02 \x01(\x04R\brequests\"B\n" +
+	"\x11CheckRouteRequest\x12-\n" +
+	"\x05route\x18\x01 \x01(\v2\x17.instar.driver.v1.RouteR\x05route\"\x14\n" +
+	"\x12CheckRouteResponse*I\n" +
 	"\bProtocol\x12\x18\n" +
 	"\x14PROTOCOL_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rPROTOCOL_HTTP\x10\x01\x12\x10\n" +
@@ -1792,7 +1878,10 @@ const file_instar_driver_v1_traffic_proto_rawDesc = "" +
 	"\x06Remove\x12\x1f.instar.driver.v1.RemoveRequest\x1a .instar.driver.v1.RemoveResponse\x12E\n" +
 	"\x04Hold\x12\x1d.instar.driver.v1.HoldRequest\x1a\x1e.instar.driver.v1.HoldResponse\x12N\n" +
 	"\aRelease\x12 .instar.driver.v1.ReleaseRequest\x1a!.instar.driver.v1.ReleaseResponse\x12c\n" +
-	"\x0eCountLatencies\x12'.instar.driver.v1.CountLatenciesRequest\x1a(.instar.driver.v1.CountLatenciesResponseB7Z5github.com/instarhq/instar/sdk/wire/driverv1;driverv1b\x06proto3"
+	"\x0eCountLatencies\x12'.instar.driver.v1.CountLatenciesRequest\x1a(.instar.driver.v1.CountLatenciesResponse2g\n" +
+	"\fRouteService\x12W\n" +
+	"\n" +
+	"CheckRoute\x12#.instar.driver.v1.CheckRouteRequest\x1a$.instar.driver.v1.CheckRouteResponseB7Z5github.com/instarhq/instar/sdk/wire/driverv1;driverv1b\x06proto3"
 
 var (
 	file_instar_driver_v1_traffic_proto_rawDescOnce sync.Once
@@ -1807,7 +1896,7 @@ func file_instar_driver_v1_traffic_proto_rawDescGZIP() []byte {
 }
 
 var file_instar_driver_v1_traffic_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_instar_driver_v1_traffic_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_instar_driver_v1_traffic_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_instar_driver_v1_traffic_proto_goTypes = []any{
 	(Protocol)(0),                  // 0: instar.driver.v1.Protocol
 	(EndpointState)(0),             // 1: instar.driver.v1.EndpointState
@@ -1836,53 +1925,58 @@ var file_instar_driver_v1_traffic_proto_goTypes = []any{
 	(*CountLatenciesResponse)(nil), // 24: instar.driver.v1.CountLatenciesResponse
 	(*EndpointLatencies)(nil),      // 25: instar.driver.v1.EndpointLatencies
 	(*LatencyCount)(nil),           // 26: instar.driver.v1.LatencyCount
-	(*durationpb.Duration)(nil),    // 27: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),  // 28: google.protobuf.Timestamp
+	(*CheckRouteRequest)(nil),      // 27: instar.driver.v1.CheckRouteRequest
+	(*CheckRouteResponse)(nil),     // 28: instar.driver.v1.CheckRouteResponse
+	(*durationpb.Duration)(nil),    // 29: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),  // 30: google.protobuf.Timestamp
 }
 var file_instar_driver_v1_traffic_proto_depIdxs = []int32{
 	0,  // 0: instar.driver.v1.Route.protocol:type_name -> instar.driver.v1.Protocol
 	4,  // 1: instar.driver.v1.Route.tls:type_name -> instar.driver.v1.TLS
-	27, // 2: instar.driver.v1.Route.drain:type_name -> google.protobuf.Duration
+	29, // 2: instar.driver.v1.Route.drain:type_name -> google.protobuf.Duration
 	5,  // 3: instar.driver.v1.Route.pools:type_name -> instar.driver.v1.Pool
 	3,  // 4: instar.driver.v1.Route.sticky:type_name -> instar.driver.v1.Sticky
-	27, // 5: instar.driver.v1.Sticky.max_age:type_name -> google.protobuf.Duration
+	29, // 5: instar.driver.v1.Sticky.max_age:type_name -> google.protobuf.Duration
 	6,  // 6: instar.driver.v1.Pool.endpoints:type_name -> instar.driver.v1.Endpoint
 	8,  // 7: instar.driver.v1.PoolObservation.endpoints:type_name -> instar.driver.v1.EndpointObservation
 	1,  // 8: instar.driver.v1.EndpointObservation.state:type_name -> instar.driver.v1.EndpointState
 	9,  // 9: instar.driver.v1.EndpointObservation.latency:type_name -> instar.driver.v1.Latency
-	27, // 10: instar.driver.v1.Latency.p50:type_name -> google.protobuf.Duration
-	27, // 11: instar.driver.v1.Latency.p90:type_name -> google.protobuf.Duration
-	27, // 12: instar.driver.v1.Latency.p99:type_name -> google.protobuf.Duration
-	27, // 13: instar.driver.v1.Latency.max:type_name -> google.protobuf.Duration
+	29, // 10: instar.driver.v1.Latency.p50:type_name -> google.protobuf.Duration
+	29, // 11: instar.driver.v1.Latency.p90:type_name -> google.protobuf.Duration
+	29, // 12: instar.driver.v1.Latency.p99:type_name -> google.protobuf.Duration
+	29, // 13: instar.driver.v1.Latency.max:type_name -> google.protobuf.Duration
 	2,  // 14: instar.driver.v1.ApplyRequest.route:type_name -> instar.driver.v1.Route
 	7,  // 15: instar.driver.v1.ObserveResponse.pools:type_name -> instar.driver.v1.PoolObservation
 	8,  // 16: instar.driver.v1.ObserveResponse.draining:type_name -> instar.driver.v1.EndpointObservation
 	14, // 17: instar.driver.v1.ObserveResponse.drift:type_name -> instar.driver.v1.RouteDrift
-	28, // 18: instar.driver.v1.RouteDrift.since:type_name -> google.protobuf.Timestamp
-	27, // 19: instar.driver.v1.RemoveRequest.drain:type_name -> google.protobuf.Duration
-	27, // 20: instar.driver.v1.HoldRequest.timeout:type_name -> google.protobuf.Duration
+	30, // 18: instar.driver.v1.RouteDrift.since:type_name -> google.protobuf.Timestamp
+	29, // 19: instar.driver.v1.RemoveRequest.drain:type_name -> google.protobuf.Duration
+	29, // 20: instar.driver.v1.HoldRequest.timeout:type_name -> google.protobuf.Duration
 	25, // 21: instar.driver.v1.CountLatenciesResponse.endpoints:type_name -> instar.driver.v1.EndpointLatencies
 	26, // 22: instar.driver.v1.EndpointLatencies.counts:type_name -> instar.driver.v1.LatencyCount
-	27, // 23: instar.driver.v1.LatencyCount.up_to:type_name -> google.protobuf.Duration
-	10, // 24: instar.driver.v1.TrafficService.Apply:input_type -> instar.driver.v1.ApplyRequest
-	12, // 25: instar.driver.v1.TrafficService.Observe:input_type -> instar.driver.v1.ObserveRequest
-	15, // 26: instar.driver.v1.TrafficService.ListRoutes:input_type -> instar.driver.v1.ListRoutesRequest
-	17, // 27: instar.driver.v1.TrafficService.Remove:input_type -> instar.driver.v1.RemoveRequest
-	19, // 28: instar.driver.v1.TrafficService.Hold:input_type -> instar.driver.v1.HoldRequest
-	21, // 29: instar.driver.v1.TrafficService.Release:input_type -> instar.driver.v1.ReleaseRequest
-	23, // 30: instar.driver.v1.TrafficService.CountLatencies:input_type -> instar.driver.v1.CountLatenciesRequest
-	11, // 31: instar.driver.v1.TrafficService.Apply:output_type -> instar.driver.v1.ApplyResponse
-	13, // 32: instar.driver.v1.TrafficService.Observe:output_type -> instar.driver.v1.ObserveResponse
-	16, // 33: instar.driver.v1.TrafficService.ListRoutes:output_type -> instar.driver.v1.ListRoutesResponse
-	18, // 34: instar.driver.v1.TrafficService.Remove:output_type -> instar.driver.v1.RemoveResponse
-	20, // 35: instar.driver.v1.TrafficService.Hold:output_type -> instar.driver.v1.HoldResponse
-	22, // 36: instar.driver.v1.TrafficService.Release:output_type -> instar.driver.v1.ReleaseResponse
-	24, // 37: instar.driver.v1.TrafficService.CountLatencies:output_type -> instar.driver.v1.CountLatenciesResponse
-	31, // [31:38] is the sub-list for method output_type
-	24, // [24:31] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	29, // 23: instar.driver.v1.LatencyCount.up_to:type_name -> google.protobuf.Duration
+	2,  // 24: instar.driver.v1.CheckRouteRequest.route:type_name -> instar.driver.v1.Route
+	10, // 25: instar.driver.v1.TrafficService.Apply:input_type -> instar.driver.v1.ApplyRequest
+	12, // 26: instar.driver.v1.TrafficService.Observe:input_type -> instar.driver.v1.ObserveRequest
+	15, // 27: instar.driver.v1.TrafficService.ListRoutes:input_type -> instar.driver.v1.ListRoutesRequest
+	17, // 28: instar.driver.v1.TrafficService.Remove:input_type -> instar.driver.v1.RemoveRequest
+	19, // 29: instar.driver.v1.TrafficService.Hold:input_type -> instar.driver.v1.HoldRequest
+	21, // 30: instar.driver.v1.TrafficService.Release:input_type -> instar.driver.v1.ReleaseRequest
+	23, // 31: instar.driver.v1.TrafficService.CountLatencies:input_type -> instar.driver.v1.CountLatenciesRequest
+	27, // 32: instar.driver.v1.RouteService.CheckRoute:input_type -> instar.driver.v1.CheckRouteRequest
+	11, // 33: instar.driver.v1.TrafficService.Apply:output_type -> instar.driver.v1.ApplyResponse
+	13, // 34: instar.driver.v1.TrafficService.Observe:output_type -> instar.driver.v1.ObserveResponse
+	16, // 35: instar.driver.v1.TrafficService.ListRoutes:output_type -> instar.driver.v1.ListRoutesResponse
+	18, // 36: instar.driver.v1.TrafficService.Remove:output_type -> instar.driver.v1.RemoveResponse
+	20, // 37: instar.driver.v1.TrafficService.Hold:output_type -> instar.driver.v1.HoldResponse
+	22, // 38: instar.driver.v1.TrafficService.Release:output_type -> instar.driver.v1.ReleaseResponse
+	24, // 39: instar.driver.v1.TrafficService.CountLatencies:output_type -> instar.driver.v1.CountLatenciesResponse
+	28, // 40: instar.driver.v1.RouteService.CheckRoute:output_type -> instar.driver.v1.CheckRouteResponse
+	33, // [33:41] is the sub-list for method output_type
+	25, // [25:33] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_instar_driver_v1_traffic_proto_init() }
@@ -1896,9 +1990,9 @@ func file_instar_driver_v1_traffic_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_instar_driver_v1_traffic_proto_rawDesc), len(file_instar_driver_v1_traffic_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   25,
+			NumMessages:   27,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_instar_driver_v1_traffic_proto_goTypes,
 		DependencyIndexes: file_instar_driver_v1_traffic_proto_depIdxs,
