@@ -37,8 +37,8 @@ const (
 	KindDriver         Kind = "driver"
 )
 
-// Meta describes who made a transaction, when and why. The leader sets Time, and Origin if it is empty. The caller sets
-// the other fields.
+// Meta describes who made a transaction, when and why. The leader sets Time and Clock, and Origin if it is empty. The
+// caller sets the other fields.
 type Meta struct {
 	Principal string    `json:"principal"`            // "local:root", "controller", "agent:n1"
 	Time      time.Time `json:"time"`                 // UTC; never before the preceding record's
@@ -47,6 +47,17 @@ type Meta struct {
 	RequestID string    `json:"request_id,omitempty"` // a retry with the same id gets the first receipt
 	Cause     uint64    `json:"cause,omitempty"`      // the sequence number that this follows from
 	Origin    string    `json:"origin,omitempty"`     // the node that proposed it
+	// Clock is the leader's clock if that was more than a minute before Time. Then it, or the clock of an earlier record,
+	// was wrong. Since level 12.
+	Clock time.Time `json:"clock,omitzero"`
+}
+
+// When returns what the leader's clock has shown. Unlike Time, it can go back from one record to the next.
+func (m Meta) When() time.Time {
+	if m.Clock.IsZero() {
+		return m.Time
+	}
+	return m.Clock
 }
 
 // Op is one write of a transaction.

@@ -28,6 +28,9 @@ func Encode(txn core.Txn) ([]byte, error) {
 		},
 		Ops: make([]*storev1.Op, len(txn.Ops)),
 	}
+	if !txn.Meta.Clock.IsZero() {
+		m.Meta.ClockUnixNano = txn.Meta.Clock.UnixNano()
+	}
 	for i := range txn.Ops {
 		op := &txn.Ops[i]
 		m.Ops[i] = &storev1.Op{Kind: string(op.Kind), Id: op.ID, Delete: op.Delete, Value: op.Value, IfSeq: op.IfSeq}
@@ -63,6 +66,9 @@ func Decode(raw []byte) (core.Txn, error) {
 			Origin:    string(v.Origin),
 		},
 		Ops: make([]core.Op, len(v.Ops)),
+	}
+	if v.Clock != 0 {
+		txn.Meta.Clock = time.Unix(0, v.Clock).UTC()
 	}
 	for i := range v.Ops {
 		op := &v.Ops[i]

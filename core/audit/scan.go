@@ -15,6 +15,7 @@ type View struct {
 	Principal, Verb, Reason, RequestID, Origin []byte
 
 	Time  int64 // nanoseconds since 1970
+	Clock int64 // the same for core.Meta.Clock; 0: none
 	Cause uint64
 	Ops   []OpView // the memory is used again for the next record
 }
@@ -97,6 +98,10 @@ func (v *View) scanMeta(raw []byte) error {
 			err = f.number64("meta.cause", protowire.VarintType, &v.Cause)
 		case 7:
 			err = f.text("meta.origin", &v.Origin)
+		case 8:
+			var bits uint64
+			err = f.number64("meta.clock_unix_nano", protowire.Fixed64Type, &bits)
+			v.Clock = int64(bits) //nolint:gosec // as above
 		default:
 			err = f.unknown("meta")
 		}

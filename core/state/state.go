@@ -146,6 +146,7 @@ func (s *State) load(ctx context.Context, at uint64) error {
 			if err != nil {
 				return err
 			}
+			e.created = o.Created
 			if cachedKinds[kind] {
 				e.value = nil
 			}
@@ -224,6 +225,7 @@ func (o *objects) apply(seq uint64, op *core.Op) (Change, error) {
 	if err != nil {
 		return change, err
 	}
+	e.created = o.createdOr(op.Kind, op.ID, seq)
 	change.Service = o.serviceOf(e)
 	if cachedKinds[op.Kind] {
 		o.cache.keep(e, e.value, len(op.Value)) // it will be used soon

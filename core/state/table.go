@@ -35,6 +35,8 @@ type Table[T any] interface {
 	Find(r Reader, id string) (T, error)
 	// Seq returns the sequence number of the record that wrote the object, 0 if it does not exist.
 	Seq(r Reader, id string) uint64
+	// Created is Seq for the record that created the object. It orders objects by age, whatever the clocks have shown.
+	Created(r Reader, id string) uint64
 	// All yields every object, ordered by id.
 	All(r Reader) iter.Seq2[string, T]
 	// Prefix yields every object whose id starts with prefix, ordered by id.
@@ -62,11 +64,12 @@ type typedTable[T any] struct{ kind core.Kind }
 
 // entry is one object. It never changes; a write replaces it.
 type entry struct {
-	id    string
-	seq   uint64
-	value any // T of the kind's table; nil: it is in the store, see valueCache
-	keys  keys
-	sum   uint64 // sumOf the stored value
+	id      string
+	seq     uint64
+	created uint64
+	value   any // T of the kind's table; nil: it is in the store, see valueCache
+	keys    keys
+	sum     uint64 // sumOf the stored value
 }
 
 type keys struct{ service, node, parent string }
@@ -96,6 +99,18 @@ func (t *typedTable[T]) Seq(r Reader, id string) uint64 {
 		return e.seq
 	}
 	return 0
+}
+
+func (t *typedTable[T]) Created(r Reader, id string) uint64 {
+	return r.objects().createdOr(t.kind, id, 0)
+}
+
+// createdOr returns the record that created an object, or absent if it does not exist.
+func (o *objects) createdOr(kind core.Kind, id string, absent uint64) uint64 {
+	if e := o.get(kind, id); e != nil {
+		return e.created
+	}
+	return absent
 }
 
 func (t *typedTable[T]) All(r Reader) iter.Seq2[string, T] { return t.Prefix(r, "") }

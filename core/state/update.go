@@ -157,7 +157,8 @@ func (tx *Tx) put(kind core.Kind, id string, value any) {
 		return
 	}
 	tx.record(core.Op{Kind: kind, ID: id, Value: data})
-	tx.scratch.put(kind, &entry{id: id, seq: tx.view.seq, value: value, keys: stored.keys(value)})
+	created := tx.view.all.createdOr(kind, id, tx.view.seq+1)
+	tx.scratch.put(kind, &entry{id: id, seq: tx.view.seq, created: created, value: value, keys: stored.keys(value)})
 }
 
 func (tx *Tx) delete(kind core.Kind, id string) {

@@ -99,7 +99,9 @@ type Meta struct {
 	// The sequence number that this transaction follows from; 0: none.
 	Cause uint64 `protobuf:"varint,6,opt,name=cause,proto3" json:"cause,omitempty"`
 	// The node that proposed it.
-	Origin        string `protobuf:"bytes,7,opt,name=origin,proto3" json:"origin,omitempty"`
+	Origin string `protobuf:"bytes,7,opt,name=origin,proto3" json:"origin,omitempty"`
+	// The leader's clock, if it was more than a minute before time_unix_nano; otherwise absent.
+	ClockUnixNano int64 `protobuf:"fixed64,8,opt,name=clock_unix_nano,json=clockUnixNano,proto3" json:"clock_unix_nano,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -181,6 +183,13 @@ func (x *Meta) GetOrigin() string {
 		return x.Origin
 	}
 	return ""
+}
+
+func (x *Meta) GetClockUnixNano() int64 {
+	if x != nil {
+		return x.ClockUnixNano
+	}
+	return 0
 }
 
 // Op is one write.
@@ -270,7 +279,7 @@ const file_instar_store_v1_record_proto_rawDesc = "" +
 	"\x06Record\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12)\n" +
 	"\x04meta\x18\x02 \x01(\v2\x15.instar.store.v1.MetaR\x04meta\x12%\n" +
-	"\x03ops\x18\x03 \x03(\v2\x13.instar.store.v1.OpR\x03ops\"\xc3\x01\n" +
+	"\x03ops\x18\x03 \x03(\v2\x13.instar.store.v1.OpR\x03ops\"\xeb\x01\n" +
 	"\x04Meta\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x10R\ftimeUnixNano\x12\x12\n" +
@@ -279,7 +288,8 @@ const file_instar_store_v1_record_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x05 \x01(\tR\trequestId\x12\x14\n" +
 	"\x05cause\x18\x06 \x01(\x04R\x05cause\x12\x16\n" +
-	"\x06origin\x18\a \x01(\tR\x06origin\"m\n" +
+	"\x06origin\x18\a \x01(\tR\x06origin\x12&\n" +
+	"\x0fclock_unix_nano\x18\b \x01(\x10R\rclockUnixNano\"m\n" +
 	"\x02Op\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
