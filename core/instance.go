@@ -135,6 +135,13 @@ type InstanceStatus struct {
 	IP string `json:"ip,omitempty"`
 	// LoopbackPort names a port whose check passes only because of HealthCheck.AllowLoopback. Since level 11.
 	LoopbackPort string `json:"loopback_port,omitempty"`
+	// ClosedPort names a port whose check passes only because of HealthCheck.AllowClosed. MustListen forbids that: an
+	// earlier instance has opened that port. Since level 12.
+	ClosedPort string `json:"closed_port,omitempty"`
+	MustListen bool   `json:"must_listen,omitempty"`
+	// Completed: the program of a service with Spec.MayComplete has done its work. The instance keeps its place, counts
+	// as healthy, and has no addresses. Since level 12.
+	Completed bool `json:"completed,omitempty"`
 	// Zone is the part of its backend that fails together; empty: unknown. This and the next fields: since level 12.
 	Zone string `json:"zone,omitempty"`
 	// Unreached: its checks fail because they do not get through to it. So it may still serve.

@@ -133,6 +133,8 @@ type SecretSource struct {
 	Path  string // of a file, or in Vault
 	Field string // sops and vault: which of the values there
 	Value []byte // of a variable
+	// Verbatim: a file keeps its byte order mark, and the line break after a single line.
+	Verbatim bool
 }
 
 // SecretPlan is what applying would do with a secret.

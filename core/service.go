@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"slices"
 	"time"
 )
 
@@ -122,6 +123,25 @@ type Spec struct {
 	AllowFrom []string `json:"allow_from,omitzero"`
 	// DependsOn are the services that must serve before the first instances of this one start, sorted; since level 6.
 	DependsOn []string `json:"depends_on,omitempty"`
+	// InOrder: each release waits for DependsOn, and fails if the release of one of them fails. Since level 12.
+	InOrder bool `json:"in_order,omitempty"`
+	// MayComplete: an instance whose program exits by itself with status 0 is not replaced. Since level 12.
+	MayComplete bool `json:"may_complete,omitempty"`
+	// LimitsOnly: Resources reserve nothing. Since level 12.
+	LimitsOnly bool `json:"limits_only,omitempty"`
+}
+
+// Reserved returns what a node must have free for one instance.
+func (s *Spec) Reserved() Resources {
+	if s.LimitsOnly {
+		return Resources{}
+	}
+	return s.Resources
+}
+
+// KeepsUnhealthy reports whether an instance goes on running while it fails its checks.
+func (s *Spec) KeepsUnhealthy() bool {
+	return len(s.Health) > 0 && !slices.ContainsFunc(s.Health, func(c HealthCheck) bool { return !c.KeepUnhealthy })
 }
 
 // InstancesSingle declares a service of which only one instance may run at a time. SingleReason explains that in
@@ -228,6 +248,11 @@ type HealthCheck struct {
 	Command []string `json:"command,omitempty"`
 	// AllowLoopback lets a tcp check pass if the program listens only on its own loopback interface. Since level 11.
 	AllowLoopback bool `json:"allow_loopback,omitempty"`
+	// AllowClosed lets a tcp check pass if the program does not open the port, unless InstanceStatus.MustListen is set.
+	// Since level 12.
+	AllowClosed bool `json:"allow_closed,omitempty"`
+	// KeepUnhealthy: the check decides on traffic and rollouts, but replaces no instance. Since level 12.
+	KeepUnhealthy bool `json:"keep_unhealthy,omitempty"`
 }
 
 // Protocol is the protocol of a route's listener.

@@ -37,6 +37,11 @@ type VolumeSpec struct {
 	Failover  FailoverMode `json:"failover,omitempty"`
 	CopyEvery Duration     `json:"copy_every,omitempty"`
 	MaxLoss   Duration     `json:"max_loss,omitempty"`
+	// Local: a shared or read-only Source is on the disk of one node, so its users run there. Readers have no Volume,
+	// and follow the writers. Since level 12.
+	Local bool `json:"local,omitempty"`
+	// MustExist: a plan refuses a Source that the engine would create empty. Since level 12.
+	MustExist bool `json:"must_exist,omitempty"`
 }
 
 // DefaultKeptSnapshots is the default of VolumeSpec.KeepSnapshots.
@@ -70,7 +75,9 @@ func SourcesOverlap(a, b string) bool {
 }
 
 // StaysOnNode reports whether the data of the volume exists on one node only.
-func (v *VolumeSpec) StaysOnNode() bool { return v.Source == "" || v.IsExclusive() }
+func (v *VolumeSpec) StaysOnNode() bool {
+	return v.Source == "" || v.IsExclusive() || v.Local && !v.ReadOnly
+}
 
 // Volume records on which node the data of a service is. The leader writes it with the first instance that needs the
 // volume. It stays when the service is deleted. Since level 5.

@@ -166,6 +166,8 @@ type Instance struct {
 	// LoopbackPorts names the ports at which the program listens only on its own loopback interface, so that nothing
 	// reaches it. Only Inspect needs to set it.
 	LoopbackPorts []string
+	// Hostname is the host name that the program sees; empty if unknown. Only Inspect needs to set it.
+	Hostname string
 	// WaitsFor says what a slow Create waits for, such as "an address from DHCP". The daemon shows it after the words
 	// "waits for", and stores each change, so it must not count time. Only Inspect needs to set it, in StateCreating.
 	WaitsFor string
@@ -204,6 +206,9 @@ type Exit struct {
 	OOM     bool   // killed because it used too much memory
 	Message string // for people, such as "exited with status 1 after 212 ms"
 	At      time.Time
+	// Interrupted: the backend or its operator has, or may have, told the program to stop. Status 0 then does not mean
+	// that its work is done.
+	Interrupted bool
 }
 
 // LogOptions selects log lines.

@@ -1,6 +1,9 @@
 package sdk
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // ImageDescriber is an optional part of a Compute driver, declared as CapImages. With it, plans name the ports and
 // volumes that an image has and its service does not declare.
@@ -10,8 +13,17 @@ type ImageDescriber interface {
 	DescribeImage(ctx context.Context, artifact Artifact) (Image, error)
 }
 
-// Image has what an image declares. All lists are sorted.
+// Image has what an image declares. Ports and volumes are sorted.
 type Image struct {
 	TCPPorts, UDPPorts []int    // EXPOSE
 	Volumes            []string // VOLUME, as clean, absolute paths
+
+	Entrypoint, Command []string
+	Health              *ImageHealth // nil: it has no HEALTHCHECK
+}
+
+// ImageHealth has the options of a HEALTHCHECK. Zero is the engine's default.
+type ImageHealth struct {
+	Interval, Timeout, StartPeriod time.Duration
+	Retries                        int
 }

@@ -31,4 +31,5 @@ type VolumeWriter struct {
 	Name             string
 	Project, Service string // of Compose; empty for other containers
 	Running          bool   // if not, the engine will start it again by itself
+	Hostname         string // that its program sees; may be empty
 }

@@ -274,12 +274,12 @@ func instanceToWire(i sdk.Instance) *driverv1.Instance {
 		Id: i.ID, Cluster: i.Cluster, Generation: i.Generation, Service: i.Service,
 		Revision: int64(i.Revision), RevisionDigest: i.RevisionDigest, State: instanceStates.toWire(i.State),
 		Addresses: i.Addresses, Fingerprint: i.Fingerprint, Created: timeToWire(i.Created), Cgroup: i.Cgroup, Ip: i.IP,
-		LoopbackPorts: i.LoopbackPorts, WaitsFor: text(i.WaitsFor),
+		LoopbackPorts: i.LoopbackPorts, WaitsFor: text(i.WaitsFor), Hostname: text(i.Hostname),
 		Zone: text(i.Zone), Readiness: readinessToWire(i.Readiness),
 	}
 	if i.Exit != nil {
 		w.Exit = &driverv1.Exit{
-			Code: int32(i.Exit.Code), Signal: i.Exit.Signal, Oom: i.Exit.OOM,
+			Code: int32(i.Exit.Code), Signal: i.Exit.Signal, Oom: i.Exit.OOM, Interrupted: i.Exit.Interrupted,
 			Message: text(i.Exit.Message), At: timeToWire(i.Exit.At),
 		}
 	}
@@ -299,11 +299,12 @@ func instanceFromWire(w *driverv1.Instance) sdk.Instance {
 		Revision: int(w.GetRevision()), RevisionDigest: w.GetRevisionDigest(), State: instanceStates.fromWire(w.GetState()),
 		Addresses: w.GetAddresses(), Fingerprint: w.GetFingerprint(), Created: timeFromWire(w.GetCreated()),
 		Cgroup: w.GetCgroup(), IP: w.GetIp(), LoopbackPorts: w.GetLoopbackPorts(), WaitsFor: w.GetWaitsFor(),
-		Zone: w.GetZone(), Readiness: readinessFromWire(w.GetReadiness()),
+		Hostname: w.GetHostname(),
+		Zone:     w.GetZone(), Readiness: readinessFromWire(w.GetReadiness()),
 	}
 	if e := w.GetExit(); e != nil {
 		i.Exit = &sdk.Exit{
-			Code: int(e.GetCode()), Signal: e.GetSignal(), OOM: e.GetOom(),
+			Code: int(e.GetCode()), Signal: e.GetSignal(), OOM: e.GetOom(), Interrupted: e.GetInterrupted(),
 			Message: e.GetMessage(), At: timeFromWire(e.GetAt()),
 		}
 	}

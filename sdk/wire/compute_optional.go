@@ -284,9 +284,17 @@ func (s *computeServer) RunHealthCommand(
 func (c *computeClient) DescribeImage(ctx context.Context, artifact sdk.Artifact) (sdk.Image, error) {
 	resp, err := c.container.DescribeImage(ctx, &driverv1.DescribeImageRequest{Artifact: artifactToWire(artifact)})
 	port := func(number int32) int { return int(number) }
-	return sdk.Image{
+	image := sdk.Image{
 		TCPPorts: each(resp.GetTcpPorts(), port), UDPPorts: each(resp.GetUdpPorts(), port), Volumes: resp.GetVolumes(),
-	}, fromStatus(ctx, err)
+		Entrypoint: resp.GetEntrypoint(), Command: resp.GetCommand(),
+	}
+	if h := resp.GetHealth(); h != nil {
+		image.Health = &sdk.ImageHealth{
+			Interval: h.GetInterval().AsDuration(), Timeout: h.GetTimeout().AsDuration(),
+			StartPeriod: h.GetStartPeriod().AsDuration(), Retries: int(h.GetRetries()),
+		}
+	}
+	return image, fromStatus(ctx, err)
 }
 
 // DescribeImage answers driverv1.ContainerService.
@@ -300,9 +308,17 @@ func (s *computeServer) DescribeImage(
 
 	image, err := describer.DescribeImage(ctx, artifactFromWire(req.GetArtifact()))
 	port := func(number int) int32 { return int32(number) }
-	return &driverv1.DescribeImageResponse{
+	resp := &driverv1.DescribeImageResponse{
 		TcpPorts: each(image.TCPPorts, port), UdpPorts: each(image.UDPPorts, port), Volumes: each(image.Volumes, text),
-	}, toStatus(ctx, err)
+		Entrypoint: each(image.Entrypoint, text), Command: each(image.Command, text),
+	}
+	if h := image.Health; h != nil {
+		resp.Health = &driverv1.ImageHealth{
+			Interval: durationToWire(h.Interval), Timeout: durationToWire(h.Timeout),
+			StartPeriod: durationToWire(h.StartPeriod), Retries: int32(h.Retries),
+		}
+	}
+	return resp, toStatus(ctx, err)
 }
 
 // FindVolume implements sdk.VolumeFinder.
@@ -311,7 +327,10 @@ func (c *computeClient) FindVolume(ctx context.Context, query sdk.VolumeQuery) (
 		Source: query.Source, Project: query.Project, Service: query.Service, Path: query.Path,
 	})
 	writers := each(resp.GetWriters(), func(w *driverv1.VolumeWriter) sdk.VolumeWriter {
-		return sdk.VolumeWriter{Name: w.GetName(), Project: w.GetProject(), Service: w.GetService(), Running: w.GetRunning()}
+		return sdk.VolumeWriter{
+			Name: w.GetName(), Project: w.GetProject(), Service: w.GetService(), Running: w.GetRunning(),
+			Hostname: w.GetHostname(),
+		}
 	})
 	return sdk.FoundVolume{Source: resp.GetSource(), Dir: resp.GetDir(), Writers: writers}, fromStatus(ctx, err)
 }
@@ -329,7 +348,9 @@ func (s *computeServer) FindVolume(
 		Source: req.GetSource(), Project: req.GetProject(), Service: req.GetService(), Path: req.GetPath(),
 	})
 	writers := each(found.Writers, func(w sdk.VolumeWriter) *driverv1.VolumeWriter {
-		return &driverv1.VolumeWriter{Name: w.Name, Project: w.Project, Service: w.Service, Running: w.Running}
+		return &driverv1.VolumeWriter{
+			Name: w.Name, Project: w.Project, Service: w.Service, Running: w.Running, Hostname: text(w.Hostname),
+		}
 	})
 	return &driverv1.FindVolumeResponse{Source: found.Source, Dir: found.Dir, Writers: writers}, toStatus(ctx, err)
 }

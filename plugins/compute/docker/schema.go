@@ -159,6 +159,14 @@ var workloadSchema = sdk.Schema{
 		Doc: "Size of /dev/shm, such as 256MiB. Default: that of the engine.",
 	},
 	{
+		Name: "swap", Type: cty.Bool,
+		Doc: "Allow as much swap as the limit of memory, which is the engine's own default.",
+	},
+	{
+		Name: "mount_permissions", Type: cty.Map(cty.String),
+		Doc: "Owners and modes of mounted configs and secrets: absolute paths with UID:GID:MODE, such as 33:33:0640.",
+	},
+	{
 		Name: "ulimits", Type: cty.Map(cty.String),
 		Doc: "Limits of processes, such as nofile: a number, or SOFT:HARD. -1 is no limit.",
 	},
@@ -253,4 +261,7 @@ type workloadConfig struct {
 	Publish         []fixedPorts      `json:"publish"`
 	Privileged      bool              `json:"privileged"`
 	HostNamespaces  []string          `json:"host_namespaces"`
+
+	Swap             bool              `json:"swap"`
+	MountPermissions map[string]string `json:"mount_permissions"`
 }

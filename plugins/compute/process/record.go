@@ -70,6 +70,8 @@ type exitRecord struct {
 	OOM     bool      `json:"oom,omitempty"`
 	Message string    `json:"message"`
 	At      time.Time `json:"at"`
+
+	Interrupted bool `json:"-"`
 }
 
 const exitFile = collector.ExitFile

@@ -442,7 +442,10 @@ type Exit struct {
 	// For people, such as "exited with status 1 after 212 ms". Not empty.
 	Message string `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
 	// When it has ended; absent if unknown.
-	At            *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=at,proto3" json:"at,omitempty"`
+	At *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=at,proto3" json:"at,omitempty"`
+	// The backend or its operator has, or may have, told the program to stop. Status 0 then does not mean that its work
+	// is done.
+	Interrupted   bool `protobuf:"varint,6,opt,name=interrupted,proto3" json:"interrupted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -512,6 +515,13 @@ func (x *Exit) GetAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Exit) GetInterrupted() bool {
+	if x != nil {
+		return x.Interrupted
+	}
+	return false
+}
+
 // Instance is an instance as it exists at the backend.
 type Instance struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -557,6 +567,8 @@ type Instance struct {
 	// What a slow Create waits for, such as "an address from DHCP". The daemon shows it after the words "waits for", and
 	// stores each change, so it must not count time. Only Inspect needs to set it, in state CREATING.
 	WaitsFor string `protobuf:"bytes,16,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
+	// The host name that the program sees; empty if unknown. Only Inspect needs to set it.
+	Hostname string `protobuf:"bytes,19,opt,name=hostname,proto3" json:"hostname,omitempty"`
 	// The part of the backend that fails together, such as an availability zone; empty: unknown. Scaling in keeps the zones.
 	Zone string `protobuf:"bytes,17,opt,name=zone,proto3" json:"zone,omitempty"`
 	// Absent if the backend does not check the instance. Only with capability "readiness".
@@ -703,6 +715,13 @@ func (x *Instance) GetLoopbackPorts() []string {
 func (x *Instance) GetWaitsFor() string {
 	if x != nil {
 		return x.WaitsFor
+	}
+	return ""
+}
+
+func (x *Instance) GetHostname() string {
+	if x != nil {
+		return x.Hostname
 	}
 	return ""
 }
@@ -3125,7 +3144,13 @@ type DescribeImageResponse struct {
 	// The UDP ports of EXPOSE.
 	UdpPorts []int32 `protobuf:"varint,2,rep,packed,name=udp_ports,json=udpPorts,proto3" json:"udp_ports,omitempty"`
 	// The paths of VOLUME, clean and absolute.
-	Volumes       []string `protobuf:"bytes,3,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	Volumes []string `protobuf:"bytes,3,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	// Absent if the image has no HEALTHCHECK.
+	Health *ImageHealth `protobuf:"bytes,4,opt,name=health,proto3" json:"health,omitempty"`
+	// The words of ENTRYPOINT.
+	Entrypoint []string `protobuf:"bytes,5,rep,name=entrypoint,proto3" json:"entrypoint,omitempty"`
+	// The words of CMD.
+	Command       []string `protobuf:"bytes,6,rep,name=command,proto3" json:"command,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3181,6 +3206,100 @@ func (x *DescribeImageResponse) GetVolumes() []string {
 	return nil
 }
 
+func (x *DescribeImageResponse) GetHealth() *ImageHealth {
+	if x != nil {
+		return x.Health
+	}
+	return nil
+}
+
+func (x *DescribeImageResponse) GetEntrypoint() []string {
+	if x != nil {
+		return x.Entrypoint
+	}
+	return nil
+}
+
+func (x *DescribeImageResponse) GetCommand() []string {
+	if x != nil {
+		return x.Command
+	}
+	return nil
+}
+
+// ImageHealth has the options of a HEALTHCHECK. Those that are absent have the engine's defaults.
+type ImageHealth struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The time between two checks.
+	Interval *durationpb.Duration `protobuf:"bytes,1,opt,name=interval,proto3" json:"interval,omitempty"`
+	// The time limit of one check.
+	Timeout *durationpb.Duration `protobuf:"bytes,2,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	// The time after the start in which failures do not count.
+	StartPeriod *durationpb.Duration `protobuf:"bytes,3,opt,name=start_period,json=startPeriod,proto3" json:"start_period,omitempty"`
+	// The number of consecutive failures until the container is unhealthy.
+	Retries       int32 `protobuf:"varint,4,opt,name=retries,proto3" json:"retries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImageHealth) Reset() {
+	*x = ImageHealth{}
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImageHealth) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImageHealth) ProtoMessage() {}
+
+func (x *ImageHealth) ProtoReflect() protoreflect.Message {
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImageHealth.ProtoReflect.Descriptor instead.
+func (*ImageHealth) Descriptor() ([]byte, []int) {
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *ImageHealth) GetInterval() *durationpb.Duration {
+	if x != nil {
+		return x.Interval
+	}
+	return nil
+}
+
+func (x *ImageHealth) GetTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.Timeout
+	}
+	return nil
+}
+
+func (x *ImageHealth) GetStartPeriod() *durationpb.Duration {
+	if x != nil {
+		return x.StartPeriod
+	}
+	return nil
+}
+
+func (x *ImageHealth) GetRetries() int32 {
+	if x != nil {
+		return x.Retries
+	}
+	return 0
+}
+
 // FindVolumeRequest names existing data.
 type FindVolumeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3198,7 +3317,7 @@ type FindVolumeRequest struct {
 
 func (x *FindVolumeRequest) Reset() {
 	*x = FindVolumeRequest{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[47]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3210,7 +3329,7 @@ func (x *FindVolumeRequest) String() string {
 func (*FindVolumeRequest) ProtoMessage() {}
 
 func (x *FindVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[47]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3223,7 +3342,7 @@ func (x *FindVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindVolumeRequest.ProtoReflect.Descriptor instead.
 func (*FindVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{47}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *FindVolumeRequest) GetSource() string {
@@ -3269,7 +3388,7 @@ type FindVolumeResponse struct {
 
 func (x *FindVolumeResponse) Reset() {
 	*x = FindVolumeResponse{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[48]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3281,7 +3400,7 @@ func (x *FindVolumeResponse) String() string {
 func (*FindVolumeResponse) ProtoMessage() {}
 
 func (x *FindVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[48]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3294,7 +3413,7 @@ func (x *FindVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindVolumeResponse.ProtoReflect.Descriptor instead.
 func (*FindVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{48}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *FindVolumeResponse) GetSource() string {
@@ -3328,14 +3447,16 @@ type VolumeWriter struct {
 	// Its Compose service; may be empty.
 	Service string `protobuf:"bytes,3,opt,name=service,proto3" json:"service,omitempty"`
 	// If it does not run, the engine will start it again by itself.
-	Running       bool `protobuf:"varint,4,opt,name=running,proto3" json:"running,omitempty"`
+	Running bool `protobuf:"varint,4,opt,name=running,proto3" json:"running,omitempty"`
+	// The host name that its program sees; may be empty.
+	Hostname      string `protobuf:"bytes,5,opt,name=hostname,proto3" json:"hostname,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *VolumeWriter) Reset() {
 	*x = VolumeWriter{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[49]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3347,7 +3468,7 @@ func (x *VolumeWriter) String() string {
 func (*VolumeWriter) ProtoMessage() {}
 
 func (x *VolumeWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[49]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3360,7 +3481,7 @@ func (x *VolumeWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeWriter.ProtoReflect.Descriptor instead.
 func (*VolumeWriter) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{49}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *VolumeWriter) GetName() string {
@@ -3391,6 +3512,13 @@ func (x *VolumeWriter) GetRunning() bool {
 	return false
 }
 
+func (x *VolumeWriter) GetHostname() string {
+	if x != nil {
+		return x.Hostname
+	}
+	return ""
+}
+
 // ExecRequest has the fields from id to terminal in the first message, and the others in later ones.
 type ExecRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3416,7 +3544,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[50]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3428,7 +3556,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[50]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3441,7 +3569,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{50}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ExecRequest) GetId() string {
@@ -3517,7 +3645,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[51]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3529,7 +3657,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[51]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3542,7 +3670,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{51}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ExecResponse) GetData() []byte {
@@ -3584,7 +3712,7 @@ type FindObstacleRequest struct {
 
 func (x *FindObstacleRequest) Reset() {
 	*x = FindObstacleRequest{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[52]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3596,7 +3724,7 @@ func (x *FindObstacleRequest) String() string {
 func (*FindObstacleRequest) ProtoMessage() {}
 
 func (x *FindObstacleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[52]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3609,7 +3737,7 @@ func (x *FindObstacleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindObstacleRequest.ProtoReflect.Descriptor instead.
 func (*FindObstacleRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{52}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *FindObstacleRequest) GetSpec() *CreateRequest {
@@ -3630,7 +3758,7 @@ type FindObstacleResponse struct {
 
 func (x *FindObstacleResponse) Reset() {
 	*x = FindObstacleResponse{}
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[53]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3642,7 +3770,7 @@ func (x *FindObstacleResponse) String() string {
 func (*FindObstacleResponse) ProtoMessage() {}
 
 func (x *FindObstacleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_compute_proto_msgTypes[53]
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3655,7 +3783,7 @@ func (x *FindObstacleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindObstacleResponse.ProtoReflect.Descriptor instead.
 func (*FindObstacleResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{53}
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *FindObstacleResponse) GetObstacle() string {
@@ -3688,13 +3816,14 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x1b\n" +
 	"\tread_only\x18\x03 \x01(\bR\breadOnly\x12\x10\n" +
 	"\x03own\x18\x04 \x01(\bR\x03own\x12\x18\n" +
-	"\amanaged\x18\x05 \x01(\bR\amanaged\"\x8a\x01\n" +
+	"\amanaged\x18\x05 \x01(\bR\amanaged\"\xac\x01\n" +
 	"\x04Exit\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\x05R\x04code\x12\x16\n" +
 	"\x06signal\x18\x02 \x01(\tR\x06signal\x12\x10\n" +
 	"\x03oom\x18\x03 \x01(\bR\x03oom\x12\x18\n" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x12*\n" +
-	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\xdf\x05\n" +
+	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12 \n" +
+	"\vinterrupted\x18\x06 \x01(\bR\vinterrupted\"\xfb\x05\n" +
 	"\bInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1e\n" +
@@ -3714,7 +3843,8 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\x06cgroup\x18\r \x01(\tR\x06cgroup\x12\x0e\n" +
 	"\x02ip\x18\x0e \x01(\tR\x02ip\x12%\n" +
 	"\x0eloopback_ports\x18\x0f \x03(\tR\rloopbackPorts\x12\x1b\n" +
-	"\twaits_for\x18\x10 \x01(\tR\bwaitsFor\x12\x12\n" +
+	"\twaits_for\x18\x10 \x01(\tR\bwaitsFor\x12\x1a\n" +
+	"\bhostname\x18\x13 \x01(\tR\bhostname\x12\x12\n" +
 	"\x04zone\x18\x11 \x01(\tR\x04zone\x129\n" +
 	"\treadiness\x18\x12 \x01(\v2\x1b.instar.driver.v1.ReadinessR\treadiness\x1a<\n" +
 	"\x0eAddressesEntry\x12\x10\n" +
@@ -3876,11 +4006,21 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\afailure\x18\x01 \x01(\tR\afailure\x12\x16\n" +
 	"\x06output\x18\x02 \x01(\fR\x06output\"N\n" +
 	"\x14DescribeImageRequest\x126\n" +
-	"\bartifact\x18\x01 \x01(\v2\x1a.instar.driver.v1.ArtifactR\bartifact\"k\n" +
+	"\bartifact\x18\x01 \x01(\v2\x1a.instar.driver.v1.ArtifactR\bartifact\"\xdc\x01\n" +
 	"\x15DescribeImageResponse\x12\x1b\n" +
 	"\ttcp_ports\x18\x01 \x03(\x05R\btcpPorts\x12\x1b\n" +
 	"\tudp_ports\x18\x02 \x03(\x05R\budpPorts\x12\x18\n" +
-	"\avolumes\x18\x03 \x03(\tR\avolumes\"s\n" +
+	"\avolumes\x18\x03 \x03(\tR\avolumes\x125\n" +
+	"\x06health\x18\x04 \x01(\v2\x1d.instar.driver.v1.ImageHealthR\x06health\x12\x1e\n" +
+	"\n" +
+	"entrypoint\x18\x05 \x03(\tR\n" +
+	"entrypoint\x12\x18\n" +
+	"\acommand\x18\x06 \x03(\tR\acommand\"\xd1\x01\n" +
+	"\vImageHealth\x125\n" +
+	"\binterval\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\binterval\x123\n" +
+	"\atimeout\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12<\n" +
+	"\fstart_period\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\vstartPeriod\x12\x18\n" +
+	"\aretries\x18\x04 \x01(\x05R\aretries\"s\n" +
 	"\x11FindVolumeRequest\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x18\n" +
@@ -3889,12 +4029,13 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\x12FindVolumeResponse\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x10\n" +
 	"\x03dir\x18\x02 \x01(\tR\x03dir\x128\n" +
-	"\awriters\x18\x03 \x03(\v2\x1e.instar.driver.v1.VolumeWriterR\awriters\"p\n" +
+	"\awriters\x18\x03 \x03(\v2\x1e.instar.driver.v1.VolumeWriterR\awriters\"\x8c\x01\n" +
 	"\fVolumeWriter\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x18\n" +
 	"\aservice\x18\x03 \x01(\tR\aservice\x12\x18\n" +
-	"\arunning\x18\x04 \x01(\bR\arunning\"\xbb\x01\n" +
+	"\arunning\x18\x04 \x01(\bR\arunning\x12\x1a\n" +
+	"\bhostname\x18\x05 \x01(\tR\bhostname\"\xbb\x01\n" +
 	"\vExecRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\acommand\x18\x02 \x03(\tR\acommand\x12\x12\n" +
@@ -3962,7 +4103,7 @@ func file_instar_driver_v1_compute_proto_rawDescGZIP() []byte {
 }
 
 var file_instar_driver_v1_compute_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_instar_driver_v1_compute_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
+var file_instar_driver_v1_compute_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 var file_instar_driver_v1_compute_proto_goTypes = []any{
 	(InstanceState)(0),               // 0: instar.driver.v1.InstanceState
 	(EvidenceKind)(0),                // 1: instar.driver.v1.EvidenceKind
@@ -4013,114 +4154,119 @@ var file_instar_driver_v1_compute_proto_goTypes = []any{
 	(*RunHealthCommandResponse)(nil), // 46: instar.driver.v1.RunHealthCommandResponse
 	(*DescribeImageRequest)(nil),     // 47: instar.driver.v1.DescribeImageRequest
 	(*DescribeImageResponse)(nil),    // 48: instar.driver.v1.DescribeImageResponse
-	(*FindVolumeRequest)(nil),        // 49: instar.driver.v1.FindVolumeRequest
-	(*FindVolumeResponse)(nil),       // 50: instar.driver.v1.FindVolumeResponse
-	(*VolumeWriter)(nil),             // 51: instar.driver.v1.VolumeWriter
-	(*ExecRequest)(nil),              // 52: instar.driver.v1.ExecRequest
-	(*ExecResponse)(nil),             // 53: instar.driver.v1.ExecResponse
-	(*FindObstacleRequest)(nil),      // 54: instar.driver.v1.FindObstacleRequest
-	(*FindObstacleResponse)(nil),     // 55: instar.driver.v1.FindObstacleResponse
-	nil,                              // 56: instar.driver.v1.Instance.AddressesEntry
-	nil,                              // 57: instar.driver.v1.HealthCheck.HeadersEntry
-	nil,                              // 58: instar.driver.v1.CreateRequest.EnvEntry
-	nil,                              // 59: instar.driver.v1.CreateRequest.SecretsEntry
-	nil,                              // 60: instar.driver.v1.CreateRequest.HostsEntry
-	(*timestamppb.Timestamp)(nil),    // 61: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),      // 62: google.protobuf.Duration
-	(*Resources)(nil),                // 63: instar.driver.v1.Resources
+	(*ImageHealth)(nil),              // 49: instar.driver.v1.ImageHealth
+	(*FindVolumeRequest)(nil),        // 50: instar.driver.v1.FindVolumeRequest
+	(*FindVolumeResponse)(nil),       // 51: instar.driver.v1.FindVolumeResponse
+	(*VolumeWriter)(nil),             // 52: instar.driver.v1.VolumeWriter
+	(*ExecRequest)(nil),              // 53: instar.driver.v1.ExecRequest
+	(*ExecResponse)(nil),             // 54: instar.driver.v1.ExecResponse
+	(*FindObstacleRequest)(nil),      // 55: instar.driver.v1.FindObstacleRequest
+	(*FindObstacleResponse)(nil),     // 56: instar.driver.v1.FindObstacleResponse
+	nil,                              // 57: instar.driver.v1.Instance.AddressesEntry
+	nil,                              // 58: instar.driver.v1.HealthCheck.HeadersEntry
+	nil,                              // 59: instar.driver.v1.CreateRequest.EnvEntry
+	nil,                              // 60: instar.driver.v1.CreateRequest.SecretsEntry
+	nil,                              // 61: instar.driver.v1.CreateRequest.HostsEntry
+	(*timestamppb.Timestamp)(nil),    // 62: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),      // 63: google.protobuf.Duration
+	(*Resources)(nil),                // 64: instar.driver.v1.Resources
 }
 var file_instar_driver_v1_compute_proto_depIdxs = []int32{
-	61, // 0: instar.driver.v1.Exit.at:type_name -> google.protobuf.Timestamp
+	62, // 0: instar.driver.v1.Exit.at:type_name -> google.protobuf.Timestamp
 	0,  // 1: instar.driver.v1.Instance.state:type_name -> instar.driver.v1.InstanceState
-	56, // 2: instar.driver.v1.Instance.addresses:type_name -> instar.driver.v1.Instance.AddressesEntry
-	61, // 3: instar.driver.v1.Instance.created:type_name -> google.protobuf.Timestamp
+	57, // 2: instar.driver.v1.Instance.addresses:type_name -> instar.driver.v1.Instance.AddressesEntry
+	62, // 3: instar.driver.v1.Instance.created:type_name -> google.protobuf.Timestamp
 	6,  // 4: instar.driver.v1.Instance.exit:type_name -> instar.driver.v1.Exit
 	10, // 5: instar.driver.v1.Instance.drift:type_name -> instar.driver.v1.Drift
 	8,  // 6: instar.driver.v1.Instance.readiness:type_name -> instar.driver.v1.Readiness
-	57, // 7: instar.driver.v1.HealthCheck.headers:type_name -> instar.driver.v1.HealthCheck.HeadersEntry
-	62, // 8: instar.driver.v1.HealthCheck.interval:type_name -> google.protobuf.Duration
-	62, // 9: instar.driver.v1.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	61, // 10: instar.driver.v1.Drift.since:type_name -> google.protobuf.Timestamp
+	58, // 7: instar.driver.v1.HealthCheck.headers:type_name -> instar.driver.v1.HealthCheck.HeadersEntry
+	63, // 8: instar.driver.v1.HealthCheck.interval:type_name -> google.protobuf.Duration
+	63, // 9: instar.driver.v1.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	62, // 10: instar.driver.v1.Drift.since:type_name -> google.protobuf.Timestamp
 	2,  // 11: instar.driver.v1.ResolveRequest.artifact:type_name -> instar.driver.v1.Artifact
 	12, // 12: instar.driver.v1.ResolveRequest.rule:type_name -> instar.driver.v1.SourceRule
 	2,  // 13: instar.driver.v1.ResolveResponse.artifact:type_name -> instar.driver.v1.Artifact
 	2,  // 14: instar.driver.v1.FetchRequest.artifact:type_name -> instar.driver.v1.Artifact
 	2,  // 15: instar.driver.v1.CreateRequest.artifact:type_name -> instar.driver.v1.Artifact
-	58, // 16: instar.driver.v1.CreateRequest.env:type_name -> instar.driver.v1.CreateRequest.EnvEntry
+	59, // 16: instar.driver.v1.CreateRequest.env:type_name -> instar.driver.v1.CreateRequest.EnvEntry
 	3,  // 17: instar.driver.v1.CreateRequest.ports:type_name -> instar.driver.v1.Port
-	63, // 18: instar.driver.v1.CreateRequest.resources:type_name -> instar.driver.v1.Resources
+	64, // 18: instar.driver.v1.CreateRequest.resources:type_name -> instar.driver.v1.Resources
 	4,  // 19: instar.driver.v1.CreateRequest.mounts:type_name -> instar.driver.v1.Mount
-	62, // 20: instar.driver.v1.CreateRequest.grace:type_name -> google.protobuf.Duration
-	59, // 21: instar.driver.v1.CreateRequest.secrets:type_name -> instar.driver.v1.CreateRequest.SecretsEntry
+	63, // 20: instar.driver.v1.CreateRequest.grace:type_name -> google.protobuf.Duration
+	60, // 21: instar.driver.v1.CreateRequest.secrets:type_name -> instar.driver.v1.CreateRequest.SecretsEntry
 	5,  // 22: instar.driver.v1.CreateRequest.volumes:type_name -> instar.driver.v1.Volume
-	60, // 23: instar.driver.v1.CreateRequest.hosts:type_name -> instar.driver.v1.CreateRequest.HostsEntry
+	61, // 23: instar.driver.v1.CreateRequest.hosts:type_name -> instar.driver.v1.CreateRequest.HostsEntry
 	9,  // 24: instar.driver.v1.CreateRequest.checks:type_name -> instar.driver.v1.HealthCheck
 	7,  // 25: instar.driver.v1.CreateResponse.instance:type_name -> instar.driver.v1.Instance
-	62, // 26: instar.driver.v1.DestroyRequest.grace:type_name -> google.protobuf.Duration
+	63, // 26: instar.driver.v1.DestroyRequest.grace:type_name -> google.protobuf.Duration
 	7,  // 27: instar.driver.v1.InspectResponse.instance:type_name -> instar.driver.v1.Instance
 	7,  // 28: instar.driver.v1.ListResponse.instances:type_name -> instar.driver.v1.Instance
 	7,  // 29: instar.driver.v1.WatchResponse.instance:type_name -> instar.driver.v1.Instance
-	61, // 30: instar.driver.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
-	62, // 31: instar.driver.v1.UsageRequest.interval:type_name -> google.protobuf.Duration
+	62, // 30: instar.driver.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
+	63, // 31: instar.driver.v1.UsageRequest.interval:type_name -> google.protobuf.Duration
 	32, // 32: instar.driver.v1.UsageResponse.samples:type_name -> instar.driver.v1.UsageSample
-	61, // 33: instar.driver.v1.UsageSample.at:type_name -> google.protobuf.Timestamp
+	62, // 33: instar.driver.v1.UsageSample.at:type_name -> google.protobuf.Timestamp
 	2,  // 34: instar.driver.v1.FindEvidenceRequest.artifact:type_name -> instar.driver.v1.Artifact
 	1,  // 35: instar.driver.v1.FindEvidenceRequest.kinds:type_name -> instar.driver.v1.EvidenceKind
 	12, // 36: instar.driver.v1.FindEvidenceRequest.rule:type_name -> instar.driver.v1.SourceRule
 	1,  // 37: instar.driver.v1.FindEvidenceResponse.kind:type_name -> instar.driver.v1.EvidenceKind
 	16, // 38: instar.driver.v1.CheckWorkloadRequest.spec:type_name -> instar.driver.v1.CreateRequest
 	16, // 39: instar.driver.v1.RunHealthCommandRequest.spec:type_name -> instar.driver.v1.CreateRequest
-	62, // 40: instar.driver.v1.RunHealthCommandRequest.timeout:type_name -> google.protobuf.Duration
+	63, // 40: instar.driver.v1.RunHealthCommandRequest.timeout:type_name -> google.protobuf.Duration
 	2,  // 41: instar.driver.v1.DescribeImageRequest.artifact:type_name -> instar.driver.v1.Artifact
-	51, // 42: instar.driver.v1.FindVolumeResponse.writers:type_name -> instar.driver.v1.VolumeWriter
-	16, // 43: instar.driver.v1.FindObstacleRequest.spec:type_name -> instar.driver.v1.CreateRequest
-	11, // 44: instar.driver.v1.ComputeService.Resolve:input_type -> instar.driver.v1.ResolveRequest
-	14, // 45: instar.driver.v1.ComputeService.Fetch:input_type -> instar.driver.v1.FetchRequest
-	16, // 46: instar.driver.v1.ComputeService.Create:input_type -> instar.driver.v1.CreateRequest
-	20, // 47: instar.driver.v1.ComputeService.Destroy:input_type -> instar.driver.v1.DestroyRequest
-	22, // 48: instar.driver.v1.ComputeService.Inspect:input_type -> instar.driver.v1.InspectRequest
-	24, // 49: instar.driver.v1.ComputeService.List:input_type -> instar.driver.v1.ListRequest
-	26, // 50: instar.driver.v1.ComputeService.Watch:input_type -> instar.driver.v1.WatchRequest
-	28, // 51: instar.driver.v1.ComputeService.Logs:input_type -> instar.driver.v1.LogsRequest
-	30, // 52: instar.driver.v1.ComputeService.Usage:input_type -> instar.driver.v1.UsageRequest
-	33, // 53: instar.driver.v1.ComputeService.Prune:input_type -> instar.driver.v1.PruneRequest
-	35, // 54: instar.driver.v1.ComputeService.ExportArtifact:input_type -> instar.driver.v1.ExportArtifactRequest
-	37, // 55: instar.driver.v1.ComputeService.ImportArtifact:input_type -> instar.driver.v1.ImportArtifactRequest
-	17, // 56: instar.driver.v1.ComputeService.Attach:input_type -> instar.driver.v1.AttachRequest
-	39, // 57: instar.driver.v1.ComputeService.FindEvidence:input_type -> instar.driver.v1.FindEvidenceRequest
-	41, // 58: instar.driver.v1.ComputeService.ListVersions:input_type -> instar.driver.v1.ListVersionsRequest
-	43, // 59: instar.driver.v1.ComputeService.CheckWorkload:input_type -> instar.driver.v1.CheckWorkloadRequest
-	45, // 60: instar.driver.v1.ComputeService.RunHealthCommand:input_type -> instar.driver.v1.RunHealthCommandRequest
-	47, // 61: instar.driver.v1.ContainerService.DescribeImage:input_type -> instar.driver.v1.DescribeImageRequest
-	49, // 62: instar.driver.v1.ContainerService.FindVolume:input_type -> instar.driver.v1.FindVolumeRequest
-	52, // 63: instar.driver.v1.ContainerService.Exec:input_type -> instar.driver.v1.ExecRequest
-	54, // 64: instar.driver.v1.ObstacleService.FindObstacle:input_type -> instar.driver.v1.FindObstacleRequest
-	13, // 65: instar.driver.v1.ComputeService.Resolve:output_type -> instar.driver.v1.ResolveResponse
-	15, // 66: instar.driver.v1.ComputeService.Fetch:output_type -> instar.driver.v1.FetchResponse
-	19, // 67: instar.driver.v1.ComputeService.Create:output_type -> instar.driver.v1.CreateResponse
-	21, // 68: instar.driver.v1.ComputeService.Destroy:output_type -> instar.driver.v1.DestroyResponse
-	23, // 69: instar.driver.v1.ComputeService.Inspect:output_type -> instar.driver.v1.InspectResponse
-	25, // 70: instar.driver.v1.ComputeService.List:output_type -> instar.driver.v1.ListResponse
-	27, // 71: instar.driver.v1.ComputeService.Watch:output_type -> instar.driver.v1.WatchResponse
-	29, // 72: instar.driver.v1.ComputeService.Logs:output_type -> instar.driver.v1.LogsResponse
-	31, // 73: instar.driver.v1.ComputeService.Usage:output_type -> instar.driver.v1.UsageResponse
-	34, // 74: instar.driver.v1.ComputeService.Prune:output_type -> instar.driver.v1.PruneResponse
-	36, // 75: instar.driver.v1.ComputeService.ExportArtifact:output_type -> instar.driver.v1.ExportArtifactResponse
-	38, // 76: instar.driver.v1.ComputeService.ImportArtifact:output_type -> instar.driver.v1.ImportArtifactResponse
-	18, // 77: instar.driver.v1.ComputeService.Attach:output_type -> instar.driver.v1.AttachResponse
-	40, // 78: instar.driver.v1.ComputeService.FindEvidence:output_type -> instar.driver.v1.FindEvidenceResponse
-	42, // 79: instar.driver.v1.ComputeService.ListVersions:output_type -> instar.driver.v1.ListVersionsResponse
-	44, // 80: instar.driver.v1.ComputeService.CheckWorkload:output_type -> instar.driver.v1.CheckWorkloadResponse
-	46, // 81: instar.driver.v1.ComputeService.RunHealthCommand:output_type -> instar.driver.v1.RunHealthCommandResponse
-	48, // 82: instar.driver.v1.ContainerService.DescribeImage:output_type -> instar.driver.v1.DescribeImageResponse
-	50, // 83: instar.driver.v1.ContainerService.FindVolume:output_type -> instar.driver.v1.FindVolumeResponse
-	53, // 84: instar.driver.v1.ContainerService.Exec:output_type -> instar.driver.v1.ExecResponse
-	55, // 85: instar.driver.v1.ObstacleService.FindObstacle:output_type -> instar.driver.v1.FindObstacleResponse
-	65, // [65:86] is the sub-list for method output_type
-	44, // [44:65] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	49, // 42: instar.driver.v1.DescribeImageResponse.health:type_name -> instar.driver.v1.ImageHealth
+	63, // 43: instar.driver.v1.ImageHealth.interval:type_name -> google.protobuf.Duration
+	63, // 44: instar.driver.v1.ImageHealth.timeout:type_name -> google.protobuf.Duration
+	63, // 45: instar.driver.v1.ImageHealth.start_period:type_name -> google.protobuf.Duration
+	52, // 46: instar.driver.v1.FindVolumeResponse.writers:type_name -> instar.driver.v1.VolumeWriter
+	16, // 47: instar.driver.v1.FindObstacleRequest.spec:type_name -> instar.driver.v1.CreateRequest
+	11, // 48: instar.driver.v1.ComputeService.Resolve:input_type -> instar.driver.v1.ResolveRequest
+	14, // 49: instar.driver.v1.ComputeService.Fetch:input_type -> instar.driver.v1.FetchRequest
+	16, // 50: instar.driver.v1.ComputeService.Create:input_type -> instar.driver.v1.CreateRequest
+	20, // 51: instar.driver.v1.ComputeService.Destroy:input_type -> instar.driver.v1.DestroyRequest
+	22, // 52: instar.driver.v1.ComputeService.Inspect:input_type -> instar.driver.v1.InspectRequest
+	24, // 53: instar.driver.v1.ComputeService.List:input_type -> instar.driver.v1.ListRequest
+	26, // 54: instar.driver.v1.ComputeService.Watch:input_type -> instar.driver.v1.WatchRequest
+	28, // 55: instar.driver.v1.ComputeService.Logs:input_type -> instar.driver.v1.LogsRequest
+	30, // 56: instar.driver.v1.ComputeService.Usage:input_type -> instar.driver.v1.UsageRequest
+	33, // 57: instar.driver.v1.ComputeService.Prune:input_type -> instar.driver.v1.PruneRequest
+	35, // 58: instar.driver.v1.ComputeService.ExportArtifact:input_type -> instar.driver.v1.ExportArtifactRequest
+	37, // 59: instar.driver.v1.ComputeService.ImportArtifact:input_type -> instar.driver.v1.ImportArtifactRequest
+	17, // 60: instar.driver.v1.ComputeService.Attach:input_type -> instar.driver.v1.AttachRequest
+	39, // 61: instar.driver.v1.ComputeService.FindEvidence:input_type -> instar.driver.v1.FindEvidenceRequest
+	41, // 62: instar.driver.v1.ComputeService.ListVersions:input_type -> instar.driver.v1.ListVersionsRequest
+	43, // 63: instar.driver.v1.ComputeService.CheckWorkload:input_type -> instar.driver.v1.CheckWorkloadRequest
+	45, // 64: instar.driver.v1.ComputeService.RunHealthCommand:input_type -> instar.driver.v1.RunHealthCommandRequest
+	47, // 65: instar.driver.v1.ContainerService.DescribeImage:input_type -> instar.driver.v1.DescribeImageRequest
+	50, // 66: instar.driver.v1.ContainerService.FindVolume:input_type -> instar.driver.v1.FindVolumeRequest
+	53, // 67: instar.driver.v1.ContainerService.Exec:input_type -> instar.driver.v1.ExecRequest
+	55, // 68: instar.driver.v1.ObstacleService.FindObstacle:input_type -> instar.driver.v1.FindObstacleRequest
+	13, // 69: instar.driver.v1.ComputeService.Resolve:output_type -> instar.driver.v1.ResolveResponse
+	15, // 70: instar.driver.v1.ComputeService.Fetch:output_type -> instar.driver.v1.FetchResponse
+	19, // 71: instar.driver.v1.ComputeService.Create:output_type -> instar.driver.v1.CreateResponse
+	21, // 72: instar.driver.v1.ComputeService.Destroy:output_type -> instar.driver.v1.DestroyResponse
+	23, // 73: instar.driver.v1.ComputeService.Inspect:output_type -> instar.driver.v1.InspectResponse
+	25, // 74: instar.driver.v1.ComputeService.List:output_type -> instar.driver.v1.ListResponse
+	27, // 75: instar.driver.v1.ComputeService.Watch:output_type -> instar.driver.v1.WatchResponse
+	29, // 76: instar.driver.v1.ComputeService.Logs:output_type -> instar.driver.v1.LogsResponse
+	31, // 77: instar.driver.v1.ComputeService.Usage:output_type -> instar.driver.v1.UsageResponse
+	34, // 78: instar.driver.v1.ComputeService.Prune:output_type -> instar.driver.v1.PruneResponse
+	36, // 79: instar.driver.v1.ComputeService.ExportArtifact:output_type -> instar.driver.v1.ExportArtifactResponse
+	38, // 80: instar.driver.v1.ComputeService.ImportArtifact:output_type -> instar.driver.v1.ImportArtifactResponse
+	18, // 81: instar.driver.v1.ComputeService.Attach:output_type -> instar.driver.v1.AttachResponse
+	40, // 82: instar.driver.v1.ComputeService.FindEvidence:output_type -> instar.driver.v1.FindEvidenceResponse
+	42, // 83: instar.driver.v1.ComputeService.ListVersions:output_type -> instar.driver.v1.ListVersionsResponse
+	44, // 84: instar.driver.v1.ComputeService.CheckWorkload:output_type -> instar.driver.v1.CheckWorkloadResponse
+	46, // 85: instar.driver.v1.ComputeService.RunHealthCommand:output_type -> instar.driver.v1.RunHealthCommandResponse
+	48, // 86: instar.driver.v1.ContainerService.DescribeImage:output_type -> instar.driver.v1.DescribeImageResponse
+	51, // 87: instar.driver.v1.ContainerService.FindVolume:output_type -> instar.driver.v1.FindVolumeResponse
+	54, // 88: instar.driver.v1.ContainerService.Exec:output_type -> instar.driver.v1.ExecResponse
+	56, // 89: instar.driver.v1.ObstacleService.FindObstacle:output_type -> instar.driver.v1.FindObstacleResponse
+	69, // [69:90] is the sub-list for method output_type
+	48, // [48:69] is the sub-list for method input_type
+	48, // [48:48] is the sub-list for extension type_name
+	48, // [48:48] is the sub-list for extension extendee
+	0,  // [0:48] is the sub-list for field type_name
 }
 
 func init() { file_instar_driver_v1_compute_proto_init() }
@@ -4135,7 +4281,7 @@ func file_instar_driver_v1_compute_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_instar_driver_v1_compute_proto_rawDesc), len(file_instar_driver_v1_compute_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   59,
+			NumMessages:   60,
 			NumExtensions: 0,
 			NumServices:   3,
 		},
