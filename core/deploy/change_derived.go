@@ -17,27 +17,9 @@ func keepDerived(_ context.Context, a *attempt) error {
 	}
 	for i := range a.Set.Services {
 		d := &a.Set.Services[i]
-		d.Spec.Artifact = derivedOrDeclared(a.r, d)
+		d.Spec.Artifact = state.DerivedOrDeclared(a.r, d)
 	}
 	return nil
-}
-
-func derivedOrDeclared(r state.Reader, d *core.Declared) core.Artifact {
-	declared := d.Spec.Artifact.Origin() // an earlier attempt may have replaced it
-	if declared.Checksum != "" {
-		return declared
-	}
-
-	svc, _ := state.Services.Get(r, d.Name)
-	for _, number := range []int{svc.Revision, svc.Active} {
-		rev, _ := state.Revisions.Get(r, core.RevisionID(d.Name, number))
-		had := rev.Spec.Artifact
-		if rev.Spec.Compute.Driver == d.Spec.Compute.Driver && had.Origin().Digest == declared.Digest {
-			declared.Digest, declared.Parent, declared.DerivedSource = had.Digest, had.Parent, had.DerivedSource
-			break
-		}
-	}
-	return declared
 }
 
 // warnOfDerived says whether a change keeps the derived artifact of a service.
@@ -46,6 +28,8 @@ func warnOfDerived(r state.Reader, d *core.Declared) []string {
 	rev, _ := state.Revisions.Get(r, core.RevisionID(d.Name, svc.Revision))
 	had, next := rev.Spec.Artifact, d.Spec.Artifact
 	switch {
+	case next.IsDerived() && next.Parent != had.Origin().Digest:
+		return []string{fmt.Sprintf("it gets %s, which a patch has derived from %s", next.Digest.Short(), next.Source)}
 	case !had.IsDerived():
 		return nil
 	case next.Digest == had.Digest:

@@ -114,7 +114,12 @@ func RollbackArtifacts(r Reader) ArtifactSet {
 // recentRevisions returns the revisions of a service's last deploys, the last ones that have served, and the one that
 // the newest deploy replaced. So deploys that fail do not displace a revision that worked.
 func recentRevisions(r Reader, svc *core.Service) []int {
-	var deployed, served, replaced []int
+	deployed, served, replaced := recentDeploys(r, svc)
+	return slices.Concat(deployed, served, replaced)
+}
+
+// recentDeploys returns the parts of recentRevisions, each with the latest first.
+func recentDeploys(r Reader, svc *core.Service) (deployed, served, replaced []int) {
 	note := func(list []int, revision int) []int {
 		if revision == 0 || len(list) == keepArtifacts || slices.Contains(list, revision) {
 			return list
@@ -137,7 +142,7 @@ func recentRevisions(r Reader, svc *core.Service) []int {
 		}
 		served = note(served, rollout.From)
 	}
-	return slices.Concat(deployed, served, replaced)
+	return deployed, served, replaced
 }
 
 // KeptArtifacts returns the artifacts that a node must not prune: RollbackArtifacts, and those that served at the

@@ -21,6 +21,12 @@ func (f *Feature) Start(ctx context.Context, meta core.Meta, request core.PatchR
 	if err := mayStart(ctx, &request); err != nil {
 		return core.Patch{}, err
 	}
+	if meta.Principal != patch.Principal { // automatic patches look again after each comparison
+		if err := f.awaitComparison(ctx); err != nil {
+			return core.Patch{}, err
+		}
+	}
+
 	if request.AllNodes || len(request.Nodes) > 0 {
 		if request.Derive {
 			return core.Patch{}, core.Errorf(core.CodeInvalid, "only artifacts of services can be derived, not machines")
@@ -118,7 +124,9 @@ func forgetPatches(tx *state.Tx) {
 	if len(over) <= keptPatches {
 		return
 	}
-	slices.SortFunc(over, func(a, b core.Patch) int { return a.Started.Compare(b.Started) })
+	slices.SortFunc(over, func(a, b core.Patch) int {
+		return cmp.Compare(state.Patches.Created(tx, a.ID), state.Patches.Created(tx, b.ID))
+	})
 	for i := range over[:len(over)-keptPatches] {
 		state.Patches.Delete(tx, over[i].ID)
 	}
@@ -175,6 +183,6 @@ func samePatch(a, b *core.Patch) bool {
 				slices.Equal(x.Fixes, y.Fixes) && x.To == y.To
 		}) && slices.EqualFunc(a.Nodes, b.Nodes, func(x, y core.PatchNode) bool {
 		return x.State == y.State && x.Note == y.Note && x.Drained == y.Drained && x.Resumed == y.Resumed &&
-			slices.Equal(x.Left, y.Left)
+			slices.Equal(x.Left, y.Left) && x.Since.Equal(y.Since)
 	})
 }

@@ -72,6 +72,9 @@ func (f *Feature) startServices(ctx context.Context, meta core.Meta, request cor
 		if p.Auto {
 			return p, nil // automatic patching repeats the search, so there is nothing to store
 		}
+		if err := comparisonFailure(view); err != nil {
+			return core.Patch{}, err
+		}
 	}
 	_, err = f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		if state.Patches.Seq(tx, p.ID) != 0 {

@@ -58,16 +58,21 @@ func unknown(r state.Reader, a *Artifact) []string {
 	if len(newest.Advisories) == 0 {
 		return append(out, "no advisories to compare it with")
 	}
-	var newer []string
-	for name, source := range state.Advisories.All(r) {
-		if source.Digest != "" && newest.Advisories[name] != source.Digest {
-			newer = append(newer, name)
-		}
-	}
-	if len(newer) > 0 && newest.Failure == "" {
+	if newer := Uncompared(r); len(newer) > 0 && newest.Failure == "" {
 		out = append(out, "it has not been compared with the newest advisories yet: "+strings.Join(newer, ", "))
 	}
 	return out
+}
+
+// Uncompared returns the names of the advisories that have changed since the last comparison.
+func Uncompared(r state.Reader) (names []string) {
+	newest, _ := state.Matchings.Get(r, core.MatchingObject)
+	for name, source := range state.Advisories.All(r) {
+		if source.Digest != "" && newest.Advisories[name] != source.Digest {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // dataOf returns the latest change in the oldest advisories that artifacts were compared with. Vulnerabilities that

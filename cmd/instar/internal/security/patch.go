@@ -171,11 +171,23 @@ func (u commands) startPatch(c *cli.Context, request core.PatchRequest, settled 
 	if err != nil {
 		return err
 	}
+
+	deadline := time.Now().Add(c.Duration("timeout"))
 	p, err := api.StartPatch(c.Context, connect.Write(c), request)
+	for awaitsComparison(err) && time.Now().Before(deadline) {
+		u.SayErr("waiting: %s\n", table.Clean(err.Error()))
+		p, err = api.StartPatch(c.Context, connect.Write(c), request)
+	}
 	if err != nil {
 		return err
 	}
 	return u.followPatch(c, api, p, settled)
+}
+
+// awaitsComparison reports whether the leader has waited in vain for the comparison with new advisories.
+func awaitsComparison(err error) bool {
+	e, ok := core.AsError(err)
+	return ok && e.Object == string(core.KindMatching)+"/"+core.MatchingObject
 }
 
 // followPatch prints each change of a step until all steps are settled, then shows the patch.
