@@ -33,7 +33,10 @@ func (u commands) nodeDrainCommand() *cli.Command {
 				Name:  "interrupt",
 				Usage: "stop the instances that cannot move, after the others have left; -undo starts them again",
 			},
-			&cli.BoolFlag{Name: "wait", Usage: "wait until the node is empty; fails if a volume cannot move"},
+			&cli.BoolFlag{
+				Name:  "wait",
+				Usage: "wait until the node is empty, and fail if a volume cannot move; with -undo: until its services serve",
+			},
 			&cli.DurationFlag{Name: "timeout", Usage: "with -wait: how long to wait (exit code 3)", Value: 30 * time.Minute},
 		},
 		Action: connect.OneArgument("node", u.nodeDrain),
@@ -41,32 +44,33 @@ func (u commands) nodeDrainCommand() *cli.Command {
 }
 
 func (u commands) nodeDrain(c *cli.Context, api *client.Client, node string) error {
-	if c.Bool("undo") && c.Bool("wait") {
-		return ui.Usage("-undo takes effect at once, so -wait does not go with it")
-	}
 	if c.Bool("undo") && c.Bool("interrupt") {
 		return ui.Usage("-undo ends the drain, so -interrupt does not go with it")
 	}
-	write := connect.Write(c)
 	if c.Bool("undo") {
-		a, err := api.UndrainNode(c.Context, write, node)
-		if err != nil {
-			return err
-		}
-		return u.Show(c, a, func() error { u.Say("node %s takes instances again\n", node); return nil })
+		return u.undrain(c, api, node)
 	}
+
+	before, err := connect.All(c.Context, api.Services, client.List{})
+	if err != nil {
+		return err
+	}
+	if err := follow.ServedInFull(before).Check(before); err != nil && c.Bool("interrupt") {
+		u.SayErr("%s already before this drain, %v\n", u.Style.Warn("!"), err)
+	}
+
 	drain := api.DrainNode
 	if c.Bool("interrupt") {
 		drain = api.InterruptNode
 	}
-	a, err := drain(c.Context, write, node)
+	a, err := drain(c.Context, connect.Write(c), node)
 	if err != nil {
 		return err
 	}
 	if !c.Bool("wait") {
 		return u.Show(c, a, func() error { return u.drainBegun(c, api, node) })
 	}
-	return u.drainWait(c, api, node)
+	return u.drainWait(c, api, node, follow.ServedNow(before))
 }
 
 func (u commands) drainBegun(c *cli.Context, api *client.Client, node string) error {
@@ -81,17 +85,28 @@ func (u commands) drainBegun(c *cli.Context, api *client.Client, node string) er
 	return nil
 }
 
-// drainWait waits until the node is empty, and prints the progress.
-func (u commands) drainWait(c *cli.Context, api *client.Client, node string) error {
+// drainWait waits until the node is empty and its services serve elsewhere, and prints the progress.
+func (u commands) drainWait(c *cli.Context, api *client.Client, node string, served follow.Served) error {
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 	defer cancel()
 	tick := time.NewTicker(follow.Redraw)
 	defer tick.Stop()
-	last := ""
+	last, moved := "", follow.Served{}
 	for {
 		v, err := api.Drain(ctx, node)
+		for _, l := range v.Left {
+			moved[l.Service] = served[l.Service]
+		}
+		if v.Drain != nil && v.Drain.Interrupt { // some of them stay stopped
+			clear(moved)
+		}
+
 		switch {
 		case err == nil && v.Done:
+			// The replacement of an instance that must run once starts only now.
+			if err := u.awaitServed(ctx, c, api, moved); err != nil {
+				return err
+			}
 			return u.Show(c, v, func() error { u.Say("%s\n", drainText(&v)); return nil })
 		case err == nil && v.Drain == nil:
 			return ui.Failed("node %s is not being drained: the drain was cancelled", node).

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
+	"github.com/instarhq/instar/cmd/instar/internal/follow"
 	"github.com/instarhq/instar/cmd/instar/internal/remote"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/core"
@@ -134,8 +135,8 @@ func (s *session) upgradeStatus(ctx context.Context, machines []*machine) (*core
 	return status, nil
 }
 
-// checkUpgraded keeps a repeated run from spreading a version whose drivers have failed. How the targets of the
-// upgraded nodes worked before is not known any more, so it compares them with those of the next node.
+// checkUpgraded keeps a repeated run from spreading a version that has broken drivers or services. How the targets
+// of the upgraded nodes worked before is not known any more, so it compares them with those of the next node.
 func (s *session) checkUpgraded(ctx context.Context, machines, pending []*machine) (err error) {
 	next := &core.Node{}
 	if len(pending) > 0 {
@@ -151,7 +152,11 @@ func (s *session) checkUpgraded(ctx context.Context, machines, pending []*machin
 		if slices.Contains(pending, m) {
 			continue
 		}
-		if err := s.checkDone(ctx, m, next); err != nil {
+		err := s.checkDone(ctx, m, next)
+		if err == nil && len(pending) > 0 {
+			err = s.checkServicesOf(ctx, m)
+		}
+		if err != nil {
 			return fmt.Errorf("the upgrade of %s is not complete: %w\nto upgrade other machines anyway, list only them",
 				m.name, err)
 		}
@@ -200,12 +205,17 @@ func (s *session) upgradeAll(ctx context.Context, machines []*machine) error {
 
 // upgradeNode upgrades a machine, and updates its facts.
 func (s *session) upgradeNode(ctx context.Context, m *machine) (err error) {
-	before := &core.Node{}
+	before, served := &core.Node{}, follow.Served{}
 	if m.isRunning {
 		before, err = s.describeNode(ctx, m)
 		if err != nil {
 			return err
 		}
+		services, err := s.listServices(ctx, m)
+		if err != nil {
+			return err
+		}
+		served = follow.ServedNow(services)
 	}
 	if m.needsPackage() {
 		s.Say("%s: install instar %s\n", m.name, m.offer.version)
@@ -226,7 +236,12 @@ if systemctl is-active --quiet instard &&
 		return err
 	}
 	*m = *fresh
-	return s.await(ctx, m.name, func(ctx context.Context) error { return s.checkDone(ctx, m, before) })
+
+	err = s.await(ctx, m.name, func(ctx context.Context) error { return s.checkDone(ctx, m, before) })
+	if err != nil {
+		return err
+	}
+	return s.awaitServices(ctx, m, served)
 }
 
 // checkDone returns why a node is not done with its upgrade.
