@@ -12,7 +12,7 @@ func (e entry) addToken() {
 	t, written := read[core.Token](e)
 	if !written {
 		e.endRow("tokens", e.op.ID, map[string]string{
-			"ended": stamp(e.rec.Txn.Meta.Time), "ended_by": e.rec.Txn.Meta.Principal,
+			"ended": stamp(e.rec.Txn.Meta.When()), "ended_by": e.rec.Txn.Meta.Principal,
 		})
 		return
 	}
@@ -38,6 +38,14 @@ func (e entry) addMember() {
 		}
 		return
 	}
+
+	// A machine that joins under the name of a removed one must not erase that removal.
+	former := e.c.lasting["members\x00"+e.op.ID]
+	hasRejoined := former != nil && !former.till.IsZero() && m.State != core.MemberRemoved
+	if hasRejoined && e.c.edition != editionWithoutRejoins {
+		e.endRow("members", e.op.ID, nil)
+	}
+
 	var left time.Time
 	if m.State == core.MemberRemoved {
 		left = m.Since
@@ -50,6 +58,6 @@ func (e entry) addMember() {
 		if cert.Revoked {
 			values["revoked"] = "yes"
 		}
-		e.updateRow("certificates", cert.Serial, e.rec.Txn.Meta.Time, cert.NotAfter, values)
+		e.updateRow("certificates", cert.Serial, e.rec.Txn.Meta.When(), cert.NotAfter, values)
 	}
 }

@@ -150,6 +150,10 @@ func Build(ctx context.Context, source audit.Source, request Request, signers ..
 		Checkpoint: checkpoint, Key: request.Key, Controls: framework.Controls, Silent: framework.Silent,
 	}
 	c, err := collectLog(ctx, source, head, r)
+	if err == nil && !c.misdated.IsZero() { // a wrong clock must not take changes out of their report
+		r.To = c.misdated.Add(time.Nanosecond)
+		c, err = collectLog(ctx, source, head, r)
+	}
 	if err == nil && len(c.foundAliases) > 0 { // earlier records may have the subject under one of these ids only
 		r.Aliases = c.foundAliases
 		c, err = collectLog(ctx, source, head, r)

@@ -115,7 +115,7 @@ func (e entry) addRollout() {
 	}
 	e.c.over[e.op.ID] = true
 	values := map[string]string{
-		"at": "", "started": stamp(r.Started), "ended": stamp(e.rec.Txn.Meta.Time), "service": r.Service,
+		"at": "", "started": stamp(r.Started), "ended": stamp(e.rec.Txn.Meta.When()), "service": r.Service,
 		"outcome":   outcomes[r.Phase],
 		"revisions": fmt.Sprintf("%d → %d", r.From, r.To),
 	}

@@ -13,6 +13,7 @@ import (
 // collector reads all records in their order and creates the rows of all tables. For each existing object it keeps one
 // row at most.
 type collector struct {
+	edition      int
 	from, to     time.Time
 	key          string   // public key of the signer
 	subject      string   // the vulnerability of a report about one; else empty
@@ -30,6 +31,8 @@ type collector struct {
 	after     uint64 // the first record after it
 	lineage   []uint64
 	keyRecord uint64
+	reached   time.Time // of the last record before the end of the period
+	misdated  time.Time // of the last record that is in the period by its clock, and after it by its time
 }
 
 // periodRow is the row of something that exists for a time, such as a token. The row cites the record that created it,
@@ -43,7 +46,8 @@ type periodRow struct {
 
 func newCollector(r *Report, root core.Hash, key string) *collector {
 	c := &collector{
-		from: r.From, to: r.To, key: key, subject: r.Subject, aliases: r.Aliases, topics: topicsOf(r.Framework),
+		edition: r.Edition,
+		from:    r.From, to: r.To, key: key, subject: r.Subject, aliases: r.Aliases, topics: topicsOf(r.Framework),
 		samples: map[string]*sample{}, lasting: map[string]*periodRow{}, over: map[string]bool{}, exposed: newExposure(),
 	}
 	for i := range c.topics {
@@ -89,6 +93,8 @@ func (c *collector) add(rec *core.Record) error {
 	case c.after == 0:
 		c.after = rec.Seq
 	}
+	c.noteMisdated(rec.Txn.Meta)
+
 	for i := range rec.Txn.Ops {
 		op := &rec.Txn.Ops[i]
 		c.findReferences(rec, op)
@@ -100,6 +106,17 @@ func (c *collector) add(rec *core.Record) error {
 		}
 	}
 	return c.err
+}
+
+// noteMisdated finds the records that a clock that was ahead has pushed beyond the end of the period. A clock that is
+// before the records of the period is wrong itself.
+func (c *collector) noteMisdated(m core.Meta) {
+	isInPeriod := !m.When().Before(c.from) && m.When().Before(c.to)
+	if m.Time.Before(c.to) {
+		c.reached = m.Time
+	} else if isInPeriod && !m.When().Before(c.reached) {
+		c.misdated = m.Time
+	}
 }
 
 // findReferences keeps records that every report cites: restores, and the one with the key of the signer.
@@ -134,7 +151,7 @@ func (e entry) addEvent(topic, id string, values map[string]string) {
 		return
 	}
 	if _, given := values["at"]; !given {
-		values["at"] = stamp(at)
+		values["at"] = stamp(e.rec.Txn.Meta.When())
 	}
 	e.c.samples[topic].add(Row{ID: id, Records: []uint64{e.rec.Seq}, Values: trim(values)})
 }

@@ -10,7 +10,7 @@ import (
 
 // edition is the digest of a page that is made of the same records each time. If it changes, old reports can no longer
 // be computed again: raise Edition, and put the new digest here.
-const edition = "4 ce59a54072b522c79e5a60bc84c06b63f0cffc95682d45f8faa29df84e270235"
+const edition = "5 ce59a54072b522c79e5a60bc84c06b63f0cffc95682d45f8faa29df84e270235"
 
 func TestEdition(t *testing.T) {
 	l := quarter(t, "KEY")

@@ -254,7 +254,7 @@ func renameRows(open map[string]*openRow, known *artifactFindings, records ...ui
 
 func (e entry) startRow(id string, values map[string]string, records ...uint64) *openRow {
 	at := e.rec.Txn.Meta.Time
-	values["since"] = stamp(at)
+	values["since"] = stamp(e.rec.Txn.Meta.When())
 	return &openRow{Row{ID: fmt.Sprintf("%s@%d", id, e.rec.Seq), Records: records, Values: values}, at, e.rec.Seq}
 }
 
@@ -262,18 +262,18 @@ func (e entry) startRow(id string, values map[string]string, records ...uint64) 
 func (e entry) endVulnerability(service, name, how string, records ...uint64) {
 	had := e.c.exposed.open[service][name]
 	delete(e.c.exposed.open[service], name)
-	e.c.addExposure("vulnerabilities", had, e.rec.Txn.Meta.Time, how, records)
+	e.c.addExposure("vulnerabilities", had, e.rec.Txn.Meta, how, records)
 }
 
-// addExposure adds the row of a vulnerability that existed until a time; zero: it still exists.
-func (c *collector) addExposure(topic string, had *openRow, till time.Time, how string, records []uint64) {
-	if !till.IsZero() && till.Before(c.from) || c.samples[topic] == nil {
+// addExposure adds the row of a vulnerability that existed until a record; zero: it still exists.
+func (c *collector) addExposure(topic string, had *openRow, till core.Meta, how string, records []uint64) {
+	if !till.Time.IsZero() && till.Time.Before(c.from) || c.samples[topic] == nil {
 		return
 	}
 	row := had.row
 	row.Records = slices.Compact(slices.Sorted(slices.Values(append(slices.Clone(row.Records), records...))))
-	if !till.IsZero() {
-		row.Values["until"] = stamp(till)
+	if !till.Time.IsZero() {
+		row.Values["until"] = stamp(till.When())
 	}
 	row.Values["how"] = how
 	row.Values = trim(row.Values)
@@ -311,7 +311,7 @@ func (e entry) readInstanceStatus() {
 // endInstance adds the row of an instance that has ended.
 func (e entry) endInstance(how string) {
 	if inst := e.c.exposed.instances[e.op.ID]; inst != nil && inst.has != nil {
-		e.c.addExposure("instances", inst.has, e.rec.Txn.Meta.Time, how, []uint64{e.rec.Seq})
+		e.c.addExposure("instances", inst.has, e.rec.Txn.Meta, how, []uint64{e.rec.Seq})
 	}
 }
 
@@ -324,7 +324,7 @@ func (e entry) compareInstance(id string) {
 	}
 	if len(known.found) == 0 {
 		if inst.has != nil {
-			e.c.addExposure("instances", inst.has, e.rec.Txn.Meta.Time, "the advisories took it back", []uint64{known.seq})
+			e.c.addExposure("instances", inst.has, e.rec.Txn.Meta, "the advisories took it back", []uint64{known.seq})
 			inst.has = nil
 		}
 		return
@@ -346,17 +346,17 @@ func (e entry) compareInstance(id string) {
 func (c *collector) finishExposure() {
 	for _, open := range c.exposed.open {
 		for _, had := range open {
-			c.addExposure("vulnerabilities", had, time.Time{}, "", nil)
+			c.addExposure("vulnerabilities", had, core.Meta{}, "", nil)
 		}
 	}
 	for _, inst := range c.exposed.instances {
 		if inst.has != nil {
-			c.addExposure("instances", inst.has, time.Time{}, "", nil)
+			c.addExposure("instances", inst.has, core.Meta{}, "", nil)
 		}
 	}
 	for _, h := range c.exposed.machines {
 		if h.has != nil {
-			c.addExposure("machines", h.has, time.Time{}, "", nil)
+			c.addExposure("machines", h.has, core.Meta{}, "", nil)
 		}
 	}
 	c.addUnknown()
@@ -367,7 +367,7 @@ func (c *collector) finishExposure() {
 func (e entry) addAdvisories() {
 	s, written := read[core.AdvisorySource](e)
 	if !written {
-		e.endRow("advisories", e.op.ID, map[string]string{"until": stamp(e.rec.Txn.Meta.Time)})
+		e.endRow("advisories", e.op.ID, map[string]string{"until": stamp(e.rec.Txn.Meta.When())})
 		return
 	}
 	values := map[string]string{
@@ -383,7 +383,7 @@ func (e entry) addAdvisories() {
 func (e entry) addTriage() {
 	t, written := read[core.Triage](e)
 	if !written {
-		e.endRow("triage", e.op.ID, map[string]string{"ended": stamp(e.rec.Txn.Meta.Time)})
+		e.endRow("triage", e.op.ID, map[string]string{"ended": stamp(e.rec.Txn.Meta.When())})
 		return
 	}
 	if e.c.subject != "" && !e.c.isSubject(t.Vulnerability) {

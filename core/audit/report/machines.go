@@ -2,7 +2,6 @@ package report
 
 import (
 	"strings"
-	"time"
 
 	"github.com/instarhq/instar/core"
 )
@@ -24,7 +23,7 @@ func (e entry) readMachine() {
 	m, written := read[core.Machine](e)
 	if !written {
 		if h != nil && h.has != nil {
-			e.c.addExposure("machines", h.has, e.rec.Txn.Meta.Time, "the node left the cluster", []uint64{e.rec.Seq})
+			e.c.addExposure("machines", h.has, e.rec.Txn.Meta, "the node left the cluster", []uint64{e.rec.Seq})
 		}
 		delete(e.c.exposed.machines, e.op.ID)
 		return
@@ -47,7 +46,7 @@ func (e entry) compareMachine(node string) {
 	switch {
 	case known == nil:
 	case len(known.found) == 0 && h.has != nil:
-		e.c.addExposure("machines", h.has, e.rec.Txn.Meta.Time, known.endReason(), []uint64{h.seq, known.seq})
+		e.c.addExposure("machines", h.has, e.rec.Txn.Meta, known.endReason(), []uint64{h.seq, known.seq})
 		h.has = nil
 	case len(known.found) > 0 && h.has == nil:
 		records, packages := []uint64{h.seq}, []string(nil)
@@ -73,7 +72,7 @@ func (c *collector) addUnknown() {
 		}
 		c.addExposure("unknown", &openRow{
 			row: Row{ID: what, Records: records, Values: map[string]string{"what": what, "artifact": artifact, "why": why}},
-		}, time.Time{}, "", nil)
+		}, core.Meta{}, "", nil)
 	}
 	for name, s := range c.exposed.services {
 		if revision := c.exposed.revisions[core.RevisionID(name, s.active)]; s.active != 0 {

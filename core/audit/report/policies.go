@@ -16,11 +16,11 @@ func (e entry) addPolicy() {
 	}
 	id := func(version int) string { return fmt.Sprintf("%s/%d", p.Name, version) }
 	if !p.Deleted.IsZero() {
-		e.endRow("policies", id(p.Version), map[string]string{"until": stamp(e.rec.Txn.Meta.Time)})
+		e.endRow("policies", id(p.Version), map[string]string{"until": stamp(e.rec.Txn.Meta.When())})
 		return
 	}
-	e.endRow("policies", id(p.Version-1), map[string]string{"until": stamp(e.rec.Txn.Meta.Time)})
-	e.updateRow("policies", id(p.Version), e.rec.Txn.Meta.Time, time.Time{}, map[string]string{
+	e.endRow("policies", id(p.Version-1), map[string]string{"until": stamp(e.rec.Txn.Meta.When())})
+	e.updateRow("policies", id(p.Version), e.rec.Txn.Meta.When(), time.Time{}, map[string]string{
 		"policy": p.Name, "version": strconv.Itoa(p.Version), "level": string(p.Spec.Level),
 		"rule": ruleText(&p.Spec), "by": p.By,
 	})
@@ -58,7 +58,7 @@ func (e entry) addRefusal() {
 func (e entry) addException() {
 	x, written := read[core.PolicyException](e)
 	if !written {
-		e.endRow("exceptions", e.op.ID, map[string]string{"ended": stamp(e.rec.Txn.Meta.Time)})
+		e.endRow("exceptions", e.op.ID, map[string]string{"ended": stamp(e.rec.Txn.Meta.When())})
 		return
 	}
 	e.updateRow("exceptions", e.op.ID, x.Since, x.Until, map[string]string{
@@ -69,7 +69,7 @@ func (e entry) addException() {
 func (e entry) addViolation() {
 	v, written := read[core.PolicyViolation](e)
 	if !written {
-		e.endRow("violations", e.op.ID, map[string]string{"until": stamp(e.rec.Txn.Meta.Time)})
+		e.endRow("violations", e.op.ID, map[string]string{"until": stamp(e.rec.Txn.Meta.When())})
 		return
 	}
 	e.updateRow("violations", e.op.ID, v.Since, time.Time{}, map[string]string{

@@ -12,7 +12,15 @@ const Format = 1
 
 // Edition must be increased whenever the same records would result in another report: other rows, controls or texts.
 // For a report of another edition, Verify checks only the signature, the checkpoint and the proofs of the records.
-const Edition = 4
+const Edition = 5
+
+// editionWithoutRejoins has one row for all members that had the same name. Nothing else differs from Edition.
+const editionWithoutRejoins = 4
+
+// isComputable reports whether this version can compute the tables and the page of a report again.
+func (r *Report) isComputable() bool {
+	return r.Edition == Edition || r.Edition == editionWithoutRejoins
+}
 
 // Report has the tables of a report, and the records from which they were made.
 type Report struct {

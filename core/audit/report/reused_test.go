@@ -30,3 +30,24 @@ func TestServiceIsDeletedAndAppliedAgain(t *testing.T) {
 		t.Error("a report verifies that lists one rollout twice")
 	}
 }
+
+func TestMemberJoinsAgain(t *testing.T) {
+	n, l := newNode(t), newLog(t, "dev/4f1c/1")
+	l.write("agent:n1", "agent.report", "", put(t, core.KindNode, "n1", core.Node{Format: 1, Name: "n1", Key: n.key}))
+	m := core.Member{Format: 1, Name: "n2"}
+	for i, state := range []core.MemberState{core.MemberActive, core.MemberRemoved, core.MemberActive} {
+		l.on(2 + i)
+		m.State, m.Since = state, l.now
+		if state == core.MemberActive {
+			m.Joined = l.now
+		}
+		l.write("controller", "cluster.update", "", put(t, core.KindMember, "n2", m))
+	}
+
+	r := n.build(t, l, nil)
+	members := rows(r, "members")
+	_, err := Verify(reopen(t, n.seal(t, r).HTML()), n.trust)
+	if err != nil || len(members) != 2 || members[0].Values["state"] != "removed" {
+		t.Errorf("the members are %+v: %v", members, err)
+	}
+}

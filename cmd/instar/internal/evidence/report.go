@@ -2,14 +2,17 @@
 package evidence
 
 import (
+	"cmp"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/audit"
 	compliance "github.com/instarhq/instar/core/audit/report"
@@ -46,6 +49,11 @@ func MakeReport(u *ui.UI, c *cli.Context, request client.ReportRequest, name str
 	if err != nil {
 		return nil, err
 	}
+	if core.IsFuture(result.To, cmp.Or(request.To, time.Now())) {
+		u.SayErr("%s the period ends at %s, because a wrong clock has given that date to some of its records\n",
+			u.Style.Warn("!"), result.To.Format(time.RFC3339))
+	}
+
 	paths := c.StringSlice("out")
 	if len(paths) == 0 && !ui.ForPrograms(c) {
 		paths = []string{name}
