@@ -35,6 +35,8 @@ type queue struct {
 	node string
 	wake chan struct{} // has an element when waiting is not empty
 
+	recordsClock func() bool // see Store.RecordClockIf; guarded by mu
+
 	mu      sync.Mutex
 	refuse  *core.Error // reason why no transaction is accepted now; nil: they are accepted
 	closed  bool        // refuse is permanent
@@ -51,6 +53,16 @@ func newQueue(now func() time.Time, node string) *queue {
 	}
 }
 
+// clocksAgree is the difference between the clocks of two leaders that no record mentions.
+const clocksAgree = time.Minute
+
+// RecordClockIf lets records have core.Meta.Clock while isReadable reports that all members can read that field.
+func (s *Store) RecordClockIf(isReadable func() bool) {
+	s.queue.mu.Lock()
+	defer s.queue.mu.Unlock()
+	s.queue.recordsClock = isReadable
+}
+
 // add stamps, encodes and queues a transaction. If it succeeds, answer will be called.
 func (q *queue) add(txn core.Txn, until time.Time, answer func(fsm.Outcome)) (*proposal, error) {
 	q.mu.Lock()
@@ -65,7 +77,11 @@ func (q *queue) add(txn core.Txn, until time.Time, answer func(fsm.Outcome)) (*p
 		e.RetryAfter = 100 * time.Millisecond
 		return nil, e
 	}
-	txn.Meta.Time = notBefore(q.now(), q.last)
+	now := q.now()
+	txn.Meta.Time, txn.Meta.Clock = notBefore(now, q.last), time.Time{}
+	if txn.Meta.Time.Sub(now) > clocksAgree && q.recordsClock != nil && q.recordsClock() {
+		txn.Meta.Clock = now
+	}
 	if txn.Meta.Origin == "" {
 		txn.Meta.Origin = q.node
 	}

@@ -18,5 +18,11 @@ func (d *Daemon) heard() time.Time {
 	if err != nil {
 		return launched
 	}
+	return record.Txn.Meta.When()
+}
+
+// logTime returns the time of the newest record; zero: there is none.
+func (d *Daemon) logTime() time.Time {
+	record, _ := d.store.Record(context.Background(), d.store.Seq())
 	return record.Txn.Meta.Time
 }

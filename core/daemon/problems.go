@@ -20,7 +20,7 @@ func (d *Daemon) startProblems(context.Context) error {
 	d.problems = &problems.Finder{
 		Node: d.cfg.Node, Leader: d.leader, Heard: d.heard, Now: d.wall.Now, Steady: d.clock.Now,
 		LostSecrets: d.secrets.LostNames, CanRebalance: d.engine.CanRebalance, Unread: d.exporter.Risks,
-		Hosts: reporter.All,
+		Hosts: reporter.All, LogTime: d.logTime,
 	}
 	if d.member != nil {
 		d.problems.Members = d.member.cluster.Overview

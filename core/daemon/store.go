@@ -56,6 +56,10 @@ var ErrRestored = errors.New("the store's content was replaced as a whole")
 
 func (d *Daemon) startState(ctx context.Context) error {
 	d.state = state.New(measuredStore{d.store, d.telemetry})
+	d.store.RecordClockIf(func() bool {
+		view := d.state.View()
+		return view.Seq() > 0 && state.HasLevel(view, core.LevelVerified)
+	})
 	ended := make(chan error, 1)
 	d.background("state", func(ctx context.Context) error {
 		err := d.state.Run(ctx)

@@ -103,12 +103,11 @@ func volumesWithData(r state.Reader, svc *core.Service, service string, next *co
 			return v.ReadOnly || v.StaysOnNode() && !vol.Exists()
 		})
 	}
-	first, tried := state.Revisions.Get(r, core.RevisionID(service, 1))
 	for _, vol := range state.Volumes.By(r, state.ByService, service) {
 		if vol.IsAdopting() && vol.Source == "" {
 			continue // its original has the data
 		}
-		if vol.Exists() && (!tried || vol.Created.Before(first.Created)) {
+		if vol.Exists() && state.IsInherited(r, &vol) {
 			had = append(had, core.VolumeSpec{Name: vol.Name, Path: vol.Path, Source: vol.Source})
 		}
 	}

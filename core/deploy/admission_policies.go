@@ -230,7 +230,7 @@ func (e *Engine) storeRefusal(ctx context.Context, meta core.Meta, err error) {
 			}
 			id := core.RefusalID(v.Policy, v.Service, meta.Principal)
 			was, known := state.Refusals.Get(tx, id)
-			if since := now.Sub(was.At); known && since < sameRefusal {
+			if since := now.Sub(was.At); known && since.Abs() < sameRefusal {
 				was.At, was.Message = now, is.Message
 				if was == is {
 					continue

@@ -62,7 +62,7 @@ func RecordedChange(before, after state.Reader, record *core.Record) *compliance
 	if len(p.services) == 0 {
 		return nil
 	}
-	return p.change(before, record.Txn.Meta.Time)
+	return p.change(before, record.Txn.Meta.When())
 }
 
 // recordedProposal returns the proposal that admission has checked for a record. It has no services if there was none.
@@ -149,8 +149,8 @@ func roleOf(r state.Reader, principal string) core.AccessRole {
 		}
 	}
 	var newest core.Token
-	for _, token := range state.Tokens.All(r) {
-		if token.Principal == principal && !token.Created.Before(newest.Created) {
+	for id, token := range state.Tokens.All(r) {
+		if token.Principal == principal && state.Tokens.Created(r, id) >= state.Tokens.Created(r, newest.ID) {
 			newest = token
 		}
 	}

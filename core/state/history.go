@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -41,22 +42,45 @@ func (t *typedTable[T]) Decode(op *core.Op) (value T, ok bool) {
 	return value, json.Unmarshal(op.Value, &value) == nil
 }
 
-// SeqAt returns the newest record that is not after a time. The times of records never decrease.
-func (s *State) SeqAt(ctx context.Context, at time.Time) (uint64, error) {
-	var failed error
-	head := s.source.Seq()
-	after := sort.Search(int(head), func(i int) bool {
-		record, err := s.Record(ctx, uint64(i)+1)
-		if err != nil {
-			failed = err
+// RecordsUntil returns how many of the first n records of a log are not after a time.
+//
+// The times of records never decrease. So after a clock that was ahead, the last records all have one time, and their
+// clocks tell them apart.
+func RecordsUntil(
+	ctx context.Context, read func(context.Context, uint64) (core.Record, error), n uint64, until time.Time,
+) (count uint64, failed error) {
+	if n == 0 {
+		return 0, nil
+	}
+	last, failed := read(ctx, n)
+	countBefore := func(isLater func(core.Meta) bool) uint64 {
+		return uint64(sort.Search(int(n), func(i int) bool {
+			record, err := read(ctx, uint64(i)+1)
+			failed = cmp.Or(failed, err)
+			return isLater(record.Txn.Meta)
+		}))
+	}
+
+	if held := last.Txn.Meta; !held.Clock.IsZero() {
+		isHeld := func(m core.Meta) bool { return m.Time.Equal(held.Time) && !m.Clock.IsZero() }
+		count = countBefore(func(m core.Meta) bool { return isHeld(m) && m.Clock.After(until) })
+		if count > countBefore(isHeld) {
+			return count, failed
 		}
-		return record.Txn.Meta.Time.After(at)
-	})
+	}
+
+	count = countBefore(func(m core.Meta) bool { return m.Time.After(until) })
+	return count, failed
+}
+
+// SeqAt returns the newest record that is not after a time.
+func (s *State) SeqAt(ctx context.Context, at time.Time) (uint64, error) {
+	after, failed := RecordsUntil(ctx, s.Record, s.source.Seq(), at)
 	if failed != nil {
 		return 0, fmt.Errorf("find the record of %s: %w", at.Format(time.RFC3339), failed)
 	}
 	if after == 0 {
 		return 0, core.Errorf(core.CodeNotFound, "%s is before the first record of this cluster", at.Format(time.RFC3339))
 	}
-	return uint64(after), nil
+	return after, nil
 }

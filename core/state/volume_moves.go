@@ -1,13 +1,19 @@
 package state
 
-import "github.com/instarhq/instar/core"
+import (
+	"slices"
+
+	"github.com/instarhq/instar/core"
+)
 
 // derivedMoves has the newest move in which each service takes part.
 var derivedMoves = Derive(func(r Reader) map[string]core.VolumeMove {
 	moves := map[string]core.VolumeMove{}
 	for _, move := range VolumeMoves.All(r) {
 		for _, service := range move.Services() {
-			if other := moves[service]; move.IsActive() || !other.IsActive() && !move.Created.Before(other.Created) {
+			other := moves[service]
+			isLater := VolumeMoves.Seq(r, move.Service) >= VolumeMoves.Seq(r, other.Service)
+			if move.IsActive() || !other.IsActive() && isLater {
 				moves[service] = move
 			}
 		}
@@ -22,6 +28,15 @@ func VolumeMoveOf(r Reader, service string) (core.VolumeMove, bool) {
 		move.Progress = *status.Progress
 	}
 	return move, there
+}
+
+// isMoveOf reports whether a move is about a volume, and not about an earlier one with its name.
+func isMoveOf(r Reader, move *core.VolumeMove, vol *core.Volume) bool {
+	isLater := move.IsActive() || VolumeMoves.Seq(r, move.Service) >= Volumes.Seq(r, vol.ID())
+	hasBroughtIt := slices.ContainsFunc(move.Volumes, func(v core.VolumeName) bool {
+		return v.ID() == vol.ID() && v.Number+1 == vol.Number && move.State == core.VolumeMoved
+	})
+	return move.Has(vol.ID()) && (isLater || hasBroughtIt || !move.Created.Before(vol.Created))
 }
 
 // MovesVolumesAway reports whether a node is drained, and its drain moves volumes. Until they have moved, the node

@@ -22,9 +22,8 @@ func SnapshotWay(r Reader, spec *core.Spec, selects func(volume string) bool) co
 
 // describeSnapshots returns how the next snapshot of a volume is requested, and its newest saved one.
 func describeSnapshots(r Reader, vol *core.Volume) (next core.SnapshotWay, last *core.VolumeSnapshot) {
-	for _, s := range VolumeSnapshots.By(r, ByService, vol.Service) {
-		isNewer := last == nil || s.Taken.After(last.Taken)
-		if s.Has(vol.Name) && !s.IsSetAside() && isNewer && WithLoss(r, s).State == core.VolumeSaved {
+	for _, s := range SnapshotsInOrder(r, vol.Service) {
+		if s.Has(vol.Name) && !s.IsSetAside() && WithLoss(r, s).State == core.VolumeSaved {
 			last = &s
 		}
 	}

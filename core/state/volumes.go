@@ -30,7 +30,7 @@ func VolumeView(r Reader, vol core.Volume) core.VolumeView {
 	}
 	view.SharedWith = Borrowers(r, vol.Service, OnlyVolume(vol.Name))
 	view.SnapshotBy, view.LastSnapshot = describeSnapshots(r, &vol)
-	if move, _ := VolumeMoveOf(r, vol.Service); move.Has(vol.ID()) && !move.Created.Before(vol.Created) {
+	if move, _ := VolumeMoveOf(r, vol.Service); isMoveOf(r, &move, &vol) {
 		view.Move = &move
 	}
 	status, reported := NodeStatuses.Get(r, vol.Node)
@@ -132,12 +132,12 @@ func NewestVolumeSnapshot(r Reader, service string) (core.VolumeSnapshot, bool) 
 
 // NewestSnapshotWith is NewestVolumeSnapshot among the snapshots that have all of some volumes.
 func NewestSnapshotWith(r Reader, service string, volumes ...string) (newest core.VolumeSnapshot, there bool) {
-	for _, s := range VolumeSnapshots.By(r, ByService, service) {
+	for _, s := range SnapshotsInOrder(r, service) {
 		lacksOne := slices.ContainsFunc(volumes, func(name string) bool { return !s.Has(name) })
 		if lacksOne || isRejected(r, &s) {
 			continue
 		}
-		if !s.Taken.Before(newest.Taken) && WithLoss(r, s).State == core.VolumeSaved {
+		if WithLoss(r, s).State == core.VolumeSaved {
 			newest, there = s, true
 		}
 	}
@@ -155,7 +155,13 @@ func isRejected(r Reader, s *core.VolumeSnapshot) bool {
 	if restore.State != core.VolumeRestored || VolumeSnapshotName(&restore) == s.ID() {
 		return false
 	}
-	return s.Created.Before(restore.Created) && slices.ContainsFunc(restore.Volumes, s.Has)
+
+	isEarlier := s.Created.Before(restore.Created)
+	if undo := VolumeSnapshots.Created(r, core.VolumeSnapshotID(s.Service, restore.Saved)); undo != 0 {
+		isEarlier = VolumeSnapshots.Created(r, s.ID()) < undo // the restore began with that snapshot
+	}
+	isEarlier = isEarlier && VolumeSnapshots.Created(r, s.ID()) <= VolumeRestores.Seq(r, s.Service)
+	return isEarlier && slices.ContainsFunc(restore.Volumes, s.Has)
 }
 
 // IsSharedVolume reports whether several instances may use a volume at the same time.

@@ -133,6 +133,10 @@ func (a *nodes) enter(n *core.PatchNode, state core.PatchStepState, note string)
 
 // late reports whether a node has been in its state for too long.
 func (a *nodes) late(n *core.PatchNode, within time.Duration) bool {
+	if core.IsFuture(n.Since, a.now) { // a clock was ahead
+		n.Since = a.now
+	}
+
 	until := n.Since.Add(within)
 	if a.now.Before(until) {
 		a.wake = earlier(a.wake, until)

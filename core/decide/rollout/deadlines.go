@@ -110,3 +110,35 @@ func (p *planner) taskTime(r *core.Rollout) (took time.Duration) {
 	}
 	return took
 }
+
+// correctFutureDates lets a phase begin now that has begun under a clock that was ahead. Otherwise its pause and its
+// deadline would last until that date.
+func (p *planner) correctFutureDates() {
+	r := p.currentRollout()
+	if r == nil {
+		return
+	}
+
+	dates := []*time.Time{&r.Started, &r.PhaseAt, &r.SwitchedAt, &r.ConfirmedAt}
+	if r.Canary != nil {
+		canary := *r.Canary // the view keeps its own
+		r.Canary, dates = &canary, append(dates, &canary.Since)
+	}
+
+	var ahead time.Duration
+	for _, at := range dates {
+		if core.IsFuture(*at, p.now) {
+			ahead, *at = max(ahead, at.Sub(p.now)), p.now
+		}
+	}
+	if ahead == 0 {
+		return
+	}
+
+	if latest := p.now.Add(progressTimeout(p.v.spec(r.To))); r.Deadline.After(latest) {
+		r.Deadline = latest
+	}
+	if r.Phase == core.RolloutRetiring && !p.service.KeepUntil.IsZero() {
+		p.service.KeepUntil = p.service.KeepUntil.Add(-ahead)
+	}
+}

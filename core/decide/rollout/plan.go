@@ -18,6 +18,7 @@ func Plan(v View, now time.Time) Decision {
 	}
 
 	p := newPlanner(&v, now.UTC().Round(0))
+	p.correctFutureDates()
 	for p.runStep() {
 	}
 	p.storeReached()

@@ -174,11 +174,7 @@ func (s *step) update() {
 	if alive {
 		s.startScheduled(&svc)
 	}
-	var runs []core.TaskRun
-	for _, run := range state.TaskRuns.By(s.tx, state.ByService, s.service) {
-		runs = append(runs, run)
-	}
-	slices.SortStableFunc(runs, func(a, b core.TaskRun) int { return a.Created.Compare(b.Created) })
+	runs := state.RunsInOrder(s.tx, s.service)
 	for i := range runs {
 		run := &runs[i]
 		before := *run

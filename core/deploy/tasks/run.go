@@ -54,7 +54,7 @@ func (s *step) advance(run *core.TaskRun, blocked string) {
 		s.end(run, last.Result.State)
 	case last != nil && !s.dispose(last.Instance):
 		run.State, run.Waiting = core.TaskWaiting, "the end of the previous attempt's instance"
-	case last != nil && s.now.Before(last.Ended.Add(pauseAfter(len(run.Attempts)))):
+	case last != nil && !core.IsFuture(last.Ended, s.now) && s.now.Before(last.Ended.Add(pauseAfter(len(run.Attempts)))):
 		run.State, run.Waiting = core.TaskWaiting, "its next attempt"
 		s.wakeAt(last.Ended.Add(pauseAfter(len(run.Attempts))))
 	case blocked != "":
@@ -266,6 +266,7 @@ func (s *step) end(run *core.TaskRun, how core.TaskRunState) {
 		return
 	}
 	t := s.taskObject(run.Task)
+	s.forgetFutureResults(&t)
 	switch how {
 	case core.TaskSucceeded:
 		t.Succeeded, t.LastSuccess = t.Succeeded+1, s.now

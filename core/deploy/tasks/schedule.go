@@ -43,6 +43,10 @@ func (s *step) schedule(svc *core.Service, declared *core.TaskSpec) {
 		t.Schedule, t.Zone, t.Handled, t.Origin = declared.Schedule, declared.Zone, s.now, origin
 		s.putTask(&t)
 		return
+	case t.Handled.After(s.now.Add(maxLate)): // a clock was ahead, and the task must not wait for that date
+		t.Handled = s.now
+		s.putTask(&t)
+		return
 	case t.Origin != origin:
 		if due, count := schedule.Due(t.Handled, s.now); count > 0 {
 			s.miss(&t, due, count, "the cluster was restored, and it is unknown what ran since the snapshot")
@@ -72,7 +76,17 @@ func (s *step) schedule(svc *core.Service, declared *core.TaskSpec) {
 
 // miss counts missed runs. newest is the scheduled time of the last one.
 func (s *step) miss(t *core.Task, newest time.Time, count int, why string) {
+	s.forgetFutureResults(t)
 	t.Missed, t.LastMissed, t.WhyMissed = t.Missed+count, newest, why
+}
+
+// forgetFutureResults drops the dates of a clock that was ahead, which would hide each later result.
+func (s *step) forgetFutureResults(t *core.Task) {
+	for _, at := range []*time.Time{&t.LastSuccess, &t.LastFailure, &t.LastMissed} {
+		if core.IsFuture(*at, s.now) {
+			*at = time.Time{}
+		}
+	}
 }
 
 // overlaps says why a scheduled run must not start while an earlier one has not ended; empty if it may. With overlap =

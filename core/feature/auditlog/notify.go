@@ -26,7 +26,7 @@ func (w *worker) notify(ctx context.Context, b batch) error {
 	var notices []receiver.Notice
 	for i := range b.records {
 		record := &b.records[i]
-		if w.Now().Sub(record.Txn.Meta.Time) > oldestNotice {
+		if w.Now().Sub(record.Txn.Meta.When()) > oldestNotice {
 			continue
 		}
 		for _, n := range notice.Of(record, func(kind core.Kind, id string) ([]byte, bool) {

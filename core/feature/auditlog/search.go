@@ -1,15 +1,14 @@
 package auditlog
 
 import (
-	"cmp"
 	"context"
 	"slices"
-	"sort"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/state"
 )
 
 // maxScan is the maximum number of records that one filtered page reads. The cursor continues from there.
@@ -39,12 +38,22 @@ func (f *Feature) listRecords(ctx context.Context, in *listRecordsInput) (core.P
 		next = in.Before - 1
 	}
 	if !in.Until.IsZero() {
-		next, err = f.countRecordsUntil(ctx, in.Until, next)
+		last, err := state.RecordsUntil(ctx, f.Store.Record, head.Size, in.Until)
+		if err != nil {
+			return out, err
+		}
+		next = min(next, last)
+	}
+
+	var earlier uint64
+	if !in.Since.IsZero() {
+		earlier, err = state.RecordsUntil(ctx, f.Store.Record, head.Size, in.Since.Add(-time.Nanosecond))
 		if err != nil {
 			return out, err
 		}
 	}
-	for scanned := 0; next >= 1; next-- {
+
+	for scanned := 0; next > earlier; next-- {
 		if len(out.Items) == in.Limit || scanned == maxScan {
 			out.Next = strconv.FormatUint(next+1, 10)
 			break
@@ -54,24 +63,11 @@ func (f *Feature) listRecords(ctx context.Context, in *listRecordsInput) (core.P
 			return out, err
 		}
 		scanned++
-		if !in.Since.IsZero() && rec.Txn.Meta.Time.Before(in.Since) {
-			break // the times of records never decrease
-		}
 		if in.matches(&rec) {
 			out.Items = append(out.Items, rec)
 		}
 	}
 	return out, nil
-}
-
-// countRecordsUntil returns how many of the first n records are not after a time.
-func (f *Feature) countRecordsUntil(ctx context.Context, until time.Time, n uint64) (_ uint64, failed error) {
-	count := sort.Search(int(n), func(i int) bool {
-		record, err := f.Store.Record(ctx, uint64(i)+1)
-		failed = cmp.Or(failed, err)
-		return record.Txn.Meta.Time.After(until)
-	})
-	return uint64(count), failed
 }
 
 func (in *listRecordsInput) matches(rec *core.Record) bool {

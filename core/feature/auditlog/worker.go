@@ -157,7 +157,7 @@ func (w *worker) collect(ctx context.Context, from *feed) (b batch, err error) {
 			if news == 1 && due == nil {
 				every := w.stream.Every.Std()
 				due = time.After(min(max(w.sent.Add(every).Sub(w.Now()), shortestWait), every))
-				w.Progress.update(w.stream.Name, func(f *Figures) { f.Oldest = record.Txn.Meta.Time })
+				w.Progress.update(w.stream.Name, func(f *Figures) { f.Oldest = record.Txn.Meta.When() })
 			}
 			b.full = len(b.records) >= w.most || bytes >= maxBytes
 			if b.full || onlyHeads && w.stream.Records > 0 && news >= w.stream.Records {

@@ -27,7 +27,8 @@ func (s *step) acceptComparison(replica *core.VolumeReplica) {
 	// Only an operator's comparison ends the problem, so that no difference goes unseen.
 	g, _ := state.ReplicatedOf(s.tx, s.service)
 	earlier := g.Differed(s.tx)
-	isAnswered := earlier != nil && result.Requested && earlier.Ended.Before(replica.Requested)
+	isAnswered := earlier != nil && result.Requested &&
+		(earlier.Ended.Before(replica.Requested) || core.IsFuture(earlier.Ended, s.now))
 	if isAnswered && result.IsComplete() {
 		s.putDiffered(nil)
 	}

@@ -50,9 +50,12 @@ func beginNextMove(tx *state.Tx, node string, now time.Time) (next time.Duration
 	for _, service := range planning.LeavingVolumes(tx, node) {
 		var failed []string
 		if last, _ := state.VolumeMoveOf(tx, service); last.State == core.VolumeFailed &&
-			!last.Ended.Before(member.Drain.Since) {
+			(!last.Ended.Before(member.Drain.Since) || core.IsFuture(member.Drain.Since, now)) {
 			failed = append(slices.Clip(last.Failed), last.To)
 			wait := last.Ended.Add(retry.Delay(firstMoveRetry, lastMoveRetry, len(failed))).Sub(now)
+			if core.IsFuture(last.Ended, now) { // a clock was ahead
+				wait = 0
+			}
 			if !last.Cancelled && wait > 0 && (next == 0 || wait < next) {
 				next = wait
 			}

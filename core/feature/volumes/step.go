@@ -2,7 +2,6 @@ package volumes
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -19,11 +18,7 @@ type step struct {
 }
 
 func (s *step) run() {
-	var all []core.VolumeSnapshot
-	for _, snapshot := range state.VolumeSnapshots.By(s.tx, state.ByService, s.service) {
-		all = append(all, snapshot)
-	}
-	slices.SortStableFunc(all, func(a, b core.VolumeSnapshot) int { return a.Created.Compare(b.Created) })
+	all := state.SnapshotsInOrder(s.tx, s.service)
 	for i := range all {
 		s.advanceVolumeSnapshot(&all[i])
 		if v := &all[i]; v.Live && !v.Released && v.State.Over() {

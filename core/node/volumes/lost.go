@@ -61,23 +61,27 @@ func remedyForLoss(view *state.View, vol *core.Volume) string {
 // isOlderThanNode reports whether a volume was created before this node joined, or before the cluster was restored.
 // Then another machine with the same name may have had it.
 func (n *Node) isOlderThanNode(ctx context.Context, view *state.View, vol *core.Volume) (bool, error) {
-	if member, _ := state.Members.Get(view, n.Name); vol.Created.Before(member.Joined) {
+	member, _ := state.Members.Get(view, n.Name)
+	if vol.Created.Before(member.Joined) && !core.IsFuture(member.Joined, time.Now()) {
 		return true, nil
 	}
-	var restored uint64
+
+	// The dates may be those of a wrong clock, so the log decides.
+	began := state.Nodes.Created(view, n.Name)
 	for id, lineage := range state.Lineages.All(view) {
 		if lineage.Snapshot != "" {
-			restored = max(restored, state.Lineages.Seq(view, id))
+			began = max(began, state.Lineages.Seq(view, id))
 		}
 	}
-	if restored == 0 {
+	if began == 0 {
 		return false, nil
 	}
-	record, err := n.State.Record(ctx, restored)
-	if err != nil {
-		return false, sdk.Unavailable(0, "read the time of the restore: %w", err)
+
+	was, err := state.Volumes.At(ctx, n.State, vol.ID(), began)
+	if err != nil && !core.IsNotFound(err) {
+		return false, sdk.Unavailable(0, "read the past of volume %s: %w", vol.ID(), err)
 	}
-	return vol.Created.Before(record.Txn.Meta.Time), nil
+	return was.Exists() && was.Created.Equal(vol.Created), nil
 }
 
 // checkVolumeSnapshotData returns an error if a snapshot would be empty because data is lost. It would replace good

@@ -103,8 +103,8 @@ func recoveryRisks(v *state.View, lostSecrets []string) (out []core.Risk) {
 // volumeSnapshotRisks returns a risk if the latest snapshot of a service's volumes has failed.
 func volumeSnapshotRisks(v *state.View, service string) []core.Risk {
 	var latest core.VolumeSnapshot
-	for _, s := range state.VolumeSnapshots.By(v, state.ByService, service) {
-		if !s.Abandoned && s.Ended.After(latest.Ended) {
+	for _, s := range state.SnapshotsInOrder(v, service) {
+		if !s.Abandoned && !s.Ended.IsZero() {
 			latest = s
 		}
 	}

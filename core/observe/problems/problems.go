@@ -32,6 +32,7 @@ type Finder struct {
 	Hosts        func(context.Context) []hosts.Report // asks the nodes about their machines
 	// Members asks the members of the cluster; nil: the node is standalone.
 	Members func(context.Context) (core.ClusterStatus, error)
+	LogTime func() time.Time // of the newest record; nil: not known
 
 	movable movable
 }
@@ -102,7 +103,7 @@ func (f *Finder) blocking(v *state.View) []core.Risk {
 func (f *Finder) clockRisk() []core.Risk {
 	offset := f.Steady().Sub(f.Now())
 	if offset.Abs() <= clock.MaxStep {
-		return nil
+		return f.logClockRisk()
 	}
 	return []core.Risk{
 		about(f.Node, risk(core.ProblemClock, core.SeverityWarning,

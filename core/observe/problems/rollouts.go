@@ -31,7 +31,7 @@ func rolloutRisks(v *state.View, svc *core.Service, now time.Time) []core.Risk {
 	case isCanary && r.Current().Manual:
 		return waits("promote", "waits for a promotion")
 	case r.Phase != core.RolloutFailed && r.Phase != core.RolloutRolledBack,
-		svc.Active > 0 && (r.AbortAsked != "" || now.Sub(r.PhaseAt) > failedRolloutAge):
+		svc.Active > 0 && (r.AbortAsked != "" || now.Sub(r.PhaseAt).Abs() > failedRolloutAge):
 		return nil
 	}
 	p := serviceRisk(svc.Name, core.ProblemRolloutFailed, core.SeverityNotice,

@@ -178,8 +178,8 @@ func (h Tasks) taskView(v *state.View, rev *core.Revision, declared core.TaskSpe
 }
 
 func newestRun(v *state.View, service, name string) (newest core.TaskRun, ok bool) {
-	for _, run := range state.TaskRuns.By(v, state.ByService, service) {
-		if run.Task == name && (!ok || !run.Created.Before(newest.Created)) {
+	for _, run := range state.RunsInOrder(v, service) {
+		if run.Task == name {
 			newest, ok = run, true
 		}
 	}

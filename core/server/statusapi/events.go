@@ -2,7 +2,6 @@ package statusapi
 
 import (
 	"context"
-	"sort"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -11,6 +10,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/server/route"
 	"github.com/instarhq/instar/core/server/visibility"
+	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/notice"
 )
 
@@ -83,11 +83,7 @@ func (h Changes) notices(ctx context.Context, in *eventsInput, rec *core.Record)
 
 // recordBefore returns the newest record that is older than a time; 0: there is none.
 func (h Changes) recordBefore(ctx context.Context, t time.Time) uint64 {
-	newest := h.Store.Seq()
-	// Times in the log never go back.
-	n := sort.Search(int(newest), func(i int) bool {
-		rec, err := h.Store.Record(ctx, uint64(i)+1)
-		return err != nil || !rec.Txn.Meta.Time.Before(t)
-	})
-	return uint64(n)
+	// The feed reports a log that cannot be read.
+	n, _ := state.RecordsUntil(ctx, h.Store.Record, h.Store.Seq(), t.Add(-time.Nanosecond))
+	return n
 }

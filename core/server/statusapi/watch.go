@@ -130,7 +130,7 @@ func (h Changes) visibleEvent(ctx context.Context, rec *core.Record, o *core.Op,
 	if !caller.SeesPast() {
 		event.Meta = core.Meta{}
 		if rec.Seq > past.to {
-			event.Meta.Time = rec.Txn.Meta.Time
+			event.Meta.Time, event.Meta.Clock = rec.Txn.Meta.Time, rec.Txn.Meta.Clock
 		} else if !h.isCurrent(ctx, rec.Seq, o, past) {
 			return event, false
 		}

@@ -35,7 +35,7 @@ func (w *writer) describeDrifts() {
 		for i := range d.causes {
 			cause := &d.causes[i]
 			w.add(core.TopicInstance, warning, core.Notice{Service: d.service, Node: cause.Nodes[0]}, "%s on %s: %s",
-				d.service, cause.Nodes[0], cause.Sentence(w.meta.Time))
+				d.service, cause.Nodes[0], cause.Sentence(w.meta.When()))
 		}
 	}
 }

@@ -86,7 +86,7 @@ type writer struct {
 
 // add adds a notice about the object of the current operation.
 func (w *writer) add(topic core.Topic, severity core.Severity, about core.Notice, format string, args ...any) {
-	about.Seq, about.Time, about.By = w.seq, w.meta.Time, w.meta.Principal
+	about.Seq, about.Time, about.By = w.seq, w.meta.When(), w.meta.Principal
 	about.Topic, about.Severity, about.Message = topic, severity, fmt.Sprintf(format, args...)
 	about.Object = string(w.op.Kind) + "/" + w.op.ID
 	w.notices = append(w.notices, about)

@@ -33,7 +33,7 @@ func (w *writer) describeScaling() {
 			now.Service, now.Spec.Min, now.Spec.Max)
 	}
 	switch o := now.Override; {
-	case o == nil && before != nil && before.Override != nil && before.Override.Until.After(w.meta.Time):
+	case o == nil && before != nil && before.Override != nil && before.Override.Until.After(w.meta.When()):
 		w.add(core.TopicService, notable, about, "service %s scales automatically again", now.Service)
 	case o == nil || before != nil && before.Override != nil && before.Override.Since.Equal(o.Since):
 	case o.Count != nil:

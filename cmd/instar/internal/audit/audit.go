@@ -96,7 +96,7 @@ func (u commands) auditList(c *cli.Context, api *client.Client) error {
 		t := table.New("SEQ", "TIME", "PRINCIPAL", "VERB", "WRITES", "REASON")
 		for i := range records {
 			m := &records[i].Txn.Meta
-			t.Row(strconv.FormatUint(records[i].Seq, 10), m.Time.Local().Format("2006-01-02 15:04:05.000"),
+			t.Row(strconv.FormatUint(records[i].Seq, 10), m.When().Local().Format("2006-01-02 15:04:05.000"),
 				table.Clean(m.Principal), m.Verb,
 				writes(&records[i]), table.Abbreviate(m.Reason))
 		}
@@ -159,8 +159,11 @@ func (u commands) auditShow(c *cli.Context, api *client.Client, text string) err
 	return u.Show(c, r, func() error {
 		m := &r.Txn.Meta
 		u.Say("%s   %s\n  %s by %s   %s\n  leaf %s\n",
-			u.Style.Bold(fmt.Sprintf("record %d", r.Seq)), m.Time.Local().Format(time.RFC3339Nano),
+			u.Style.Bold(fmt.Sprintf("record %d", r.Seq)), m.When().Local().Format(time.RFC3339Nano),
 			m.Verb, table.Clean(m.Principal), table.Clean(m.Reason), r.LeafHash)
+		if !m.Clock.IsZero() {
+			u.Say("  dated %s in the log, whose times never go back\n", m.Time.Local().Format(time.RFC3339Nano))
+		}
 		for i := range r.Txn.Ops {
 			o := &r.Txn.Ops[i]
 			if isCondition(o) {

@@ -76,6 +76,6 @@ func (u commands) sayAgeOfState(c *cli.Context, api *client.Client, v *core.Reco
 		return
 	}
 	if last, err := api.Record(c.Context, v.Restored.Previous.Size); err == nil {
-		u.Say("  the last restored change is of %s\n", follow.Moment(last.Txn.Meta.Time))
+		u.Say("  the last restored change is of %s\n", follow.Moment(last.Txn.Meta.When()))
 	}
 }

@@ -17,6 +17,7 @@ type Record struct {
 	Origin    string    `json:"origin"` // of the log: name/cluster-id/generation; with Seq it names the record
 	Seq       uint64    `json:"seq"`
 	Time      time.Time `json:"time"`
+	Clock     time.Time `json:"clock,omitzero"` // see core.Meta
 	Principal string    `json:"principal"`
 	Verb      string    `json:"verb"`
 	Services  []string  `json:"services,omitempty"` // the services that it changes, sorted
@@ -42,7 +43,7 @@ type Write struct {
 func Describe(origin string, rec *core.Record, schema redact.Schema) Record {
 	m := &rec.Txn.Meta
 	out := Record{
-		Origin: origin, Seq: rec.Seq, Time: m.Time, Principal: m.Principal, Verb: m.Verb,
+		Origin: origin, Seq: rec.Seq, Time: m.Time, Clock: m.Clock, Principal: m.Principal, Verb: m.Verb,
 		Reason:    string(secretPatterns.Bytes([]byte(core.WithoutExcerpts(m.Reason)))),
 		RequestID: m.RequestID, Cause: m.Cause, Node: m.Origin, LeafHash: rec.LeafHash,
 		Writes: make([]Write, len(rec.Txn.Ops)),

@@ -35,7 +35,7 @@ func (c *Commands) locate(ctx context.Context, p core.Point) (uint64, time.Time,
 			return 0, time.Time{}, core.Errorf(core.CodeNotFound, "no record %d: the newest is %d", p.Seq, head)
 		}
 		record, err := c.History.Record(ctx, p.Seq)
-		return p.Seq, record.Txn.Meta.Time, err
+		return p.Seq, record.Txn.Meta.When(), err
 	}
 	seq, err := c.State.SeqAt(ctx, p.Time)
 	if err != nil {

@@ -32,7 +32,10 @@ func allJobs(r state.Reader) (jobs []core.BackupJob) {
 	for _, job := range state.BackupJobs.All(r) {
 		jobs = append(jobs, job)
 	}
-	slices.SortStableFunc(jobs, func(a, b core.BackupJob) int { return a.Created.Compare(b.Created) })
+	slices.SortStableFunc(jobs, func(a, b core.BackupJob) int {
+		byLog := cmp.Compare(state.BackupJobs.Created(r, a.Name), state.BackupJobs.Created(r, b.Name))
+		return cmp.Or(byLog, a.Created.Compare(b.Created))
+	})
 	return jobs
 }
 

@@ -148,6 +148,15 @@ func (s *scheduler) prune(ctx context.Context, schedule *core.Schedule) error {
 	if keep == 0 && keepFor == 0 || slices.ContainsFunc(all, isFailing) {
 		return nil
 	}
+
+	if keepFor > 0 {
+		files, err := s.Repository.List(ctx, schedule.URL, s.Cluster)
+		if err != nil {
+			return err
+		}
+		keepFor = spanOf(files, schedule.Every.Std(), keepFor, s.Repository.Maker.Now())
+	}
+
 	_, err := s.Repository.PruneAfterComplete(ctx, schedule.URL, s.Cluster, keep, keepFor)
 	return err
 }

@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -96,5 +97,16 @@ func listFiles(ctx context.Context, place *bucket.Bucket, cluster string) ([]cor
 		}
 		return strings.Compare(c.Name, a.Name)
 	})
+
+	if len(out) > 0 && core.IsFuture(out[0].Time, time.Now()) { // a clock is wrong, or was
+		slices.SortStableFunc(out, newestInLogFirst)
+	}
 	return out, nil
+}
+
+// newestInLogFirst orders snapshots without their dates. It is only the second choice, because a cluster that is set up
+// again under its name begins with the first record.
+func newestInLogFirst(a, b core.SnapshotFile) int {
+	x, y := generationOf(a.Name), generationOf(b.Name)
+	return cmp.Or(cmp.Compare(len(y), len(x)), cmp.Compare(y, x), cmp.Compare(b.Seq, a.Seq))
 }

@@ -9,9 +9,10 @@ import (
 
 // Expired returns the files that exceed a retention: all but the newest keep files of each generation, and all that are
 // older than keepFor. Zero means no limit, and the newest file always stays. A restore starts another generation:
-// earlier snapshots may be needed again if the restore was a mistake.
+// earlier snapshots may be needed again if the restore was a mistake. A file that is dated in the future has no known
+// age: it stays, and takes the place of no other.
 func Expired(files []core.SnapshotFile, keep int, keepFor time.Duration, now time.Time) []core.SnapshotFile {
-	newest := slices.Clone(files)
+	newest := slices.DeleteFunc(slices.Clone(files), func(f core.SnapshotFile) bool { return core.IsFuture(f.Time, now) })
 	slices.SortFunc(newest, func(a, b core.SnapshotFile) int {
 		if c := b.Time.Compare(a.Time); c != 0 {
 			return c
@@ -30,6 +31,16 @@ func Expired(files []core.SnapshotFile, keep int, keepFor time.Duration, now tim
 		}
 	}
 	return out
+}
+
+// spanOf returns the age up to which a schedule keeps files; they have the newest first. It is more than keepFor if
+// fewer would stay than the schedule makes in that time. Otherwise one run with a clock that is ahead deletes them all.
+func spanOf(files []core.SnapshotFile, every, keepFor time.Duration, now time.Time) time.Duration {
+	wanted := min(int(keepFor/every), len(files))
+	if wanted == 0 || !core.IsFuture(now, files[wanted-1].Time.Add(keepFor)) {
+		return keepFor
+	}
+	return now.Sub(files[wanted-1].Time) + every/2
 }
 
 // retention returns how many snapshots of a place stay, and for how long. Zero means no limit. A file does not name its

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/loop"
 	"github.com/instarhq/instar/sdk/kit/retry"
@@ -58,6 +59,9 @@ func (d *downloader) nextSource() (name string, wait time.Duration) {
 			continue
 		}
 		due := source.Checked.Add(source.Interval.Std())
+		if core.IsFuture(source.Checked, now) { // a clock was ahead
+			due = now
+		}
 		if a := d.failed[id]; a != nil && a.next.After(due) {
 			due = a.next
 		}

@@ -90,7 +90,7 @@ function recordTable(rows, next) {
     none: next ? `No record matches, back to record ${next}. "Older" continues the search.` : 'No record matches.',
     columns: [
       ['Record', (row) => recordLink(row.seq)],
-      ['Time', (row) => muted(dateTime(row.txn.meta.time))],
+      ['Time', (row) => muted(dateTime(row.txn.meta.clock ?? row.txn.meta.time))],
       ['Who', (row) => row.txn.meta.principal],
       ['What', (row) => code(row.txn.meta.verb)],
       ['Objects', written],

@@ -56,7 +56,7 @@ export function timeMachineView(page) {
       slider(page, 'compare', 'Compared with', other, newest),
       h('div.row.spread',
         form('inline', jump.run,
-          input('Time', 'time', { type: 'datetime-local', step: 1, required: true, value: page.query.at && dateTime(moment.meta.time) }),
+          input('Time', 'time', { type: 'datetime-local', step: 1, required: true, value: page.query.at && dateTime(moment.meta.clock ?? moment.meta.time) }),
           submit('Jump', jump, '')),
         h('div.row',
           checkpoints.length > 0 && muted('Checkpoints'),
@@ -102,9 +102,9 @@ function slider(page, name, label, { seq, meta }, newest) {
     page.changed();
   }
   const onchange = ({ target }) => page.reload({ [name]: target.value });
-  const description = { 'aria-label': label, 'aria-valuetext': `record ${seq}, ${dateTime(meta.time)}` };
+  const description = { 'aria-label': label, 'aria-valuetext': `record ${seq}, ${dateTime(meta.clock ?? meta.time)}` };
   return h('div.slider', { class: name },
-    h('div', muted(label), h('b', page.query[name] ? dateTime(meta.time) : 'Now')),
+    h('div', muted(label), h('b', page.query[name] ? dateTime(meta.clock ?? meta.time) : 'Now')),
     h('div',
       h('input', { type: 'range', name, min: 1, max: newest, value, oninput, onchange, ...description }),
       h('p.muted', recordLink(seq), ' ', code(meta.verb), ` by ${meta.principal}`, meta.reason && ` · ${meta.reason}`)));
@@ -141,7 +141,7 @@ async function planReturn(moment) {
   confirmChange({
     label: 'Go back',
     kind: 'danger',
-    title: `Go back to ${dateTime(meta.time)}`,
+    title: `Go back to ${dateTime(meta.clock ?? meta.time)}`,
     effect: `Services return to their declarations after record ${seq}, by rollouts. Data in volumes does not change.`,
     details: [
       changed.length === 0 && callout('info', 'The services of that moment are unchanged.'),
