@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc"
 
+	"github.com/instarhq/instar/sdk/internal/logfile"
 	"github.com/instarhq/instar/sdk/wire"
 )
 
@@ -63,12 +65,16 @@ func redirectLog() error {
 	if path == "" {
 		return nil
 	}
-	file, err := openRotating(path, maxLogBytes)
+	file, err := openRotating(path, logfile.MaxBytes)
 	if err != nil {
 		return fmt.Errorf("log file: %w", err)
 	}
 	logFile.Store(file)
 	logOutput.set(file)
+	if log.Writer() == io.Writer(plainStderr) { // also the default of log/slog
+		log.SetOutput(file)
+	}
+	go file.watch()
 	return nil
 }
 

@@ -4,63 +4,42 @@ import (
 	"fmt"
 	"os"
 	"sync"
-)
+	"time"
 
-// maxLogBytes is the size at which a log file becomes PATH.1, of which one is kept: a driver's log takes
-// at most twice this.
-const maxLogBytes = 10 << 20
+	"github.com/instarhq/instar/sdk/internal/logfile"
+)
 
 // rotatingFile is a log file of limited size that is also file descriptor 2.
 type rotatingFile struct {
-	path string
-	max  int64
+	max int64
 
 	mu   sync.Mutex
 	file *os.File
 }
 
 func openRotating(path string, maxBytes int64) (*rotatingFile, error) {
-	r := &rotatingFile{path: path, max: maxBytes}
-	if err := r.open(); err != nil {
-		return nil, err
-	}
-	return r, nil
-}
-
-// open opens the file and makes it file descriptor 2.
-func (r *rotatingFile) open() error {
-	file, err := os.OpenFile(r.path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	file, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := duplicate(file, 2); err != nil {
 		_ = file.Close() // the first error is what the caller wants to know
-		return fmt.Errorf("%s: %w", r.path, err)
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	if r.file != nil {
-		_ = r.file.Close() // nothing is buffered; its successor is in place
-	}
-	r.file = file
-	return nil
+	return &rotatingFile{max: maxBytes, file: file}, nil
 }
 
-// Write implements io.Writer. A file that cannot be rotated is written on: a log over its limit is better
-// than none.
+// Write implements io.Writer.
 func (r *rotatingFile) Write(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	// The size is asked for each time, because others write to file descriptor 2 too.
-	if info, err := r.file.Stat(); err == nil && info.Size() > 0 && info.Size()+int64(len(p)) > r.max {
-		if err := r.rotate(); err != nil {
-			fmt.Fprintf(r.file, "rotating the log: %v\n", err)
-		}
-	}
+	_ = logfile.Rotate(r.file.Name(), r.max) // a log over its limit is better than none
 	return r.file.Write(p)
 }
 
-func (r *rotatingFile) rotate() error {
-	if err := os.Rename(r.path, r.path+".1"); err != nil {
-		return err
+// watch limits what is written directly to the file descriptor, until the process ends.
+func (r *rotatingFile) watch() {
+	for range time.Tick(time.Second) {
+		_, _ = r.Write(nil) // it only rotates
 	}
-	return r.open()
 }
