@@ -9,10 +9,13 @@ import (
 // ImageDriver is the compute driver whose artifacts are images of containers, and which keeps copies of them.
 const ImageDriver = "docker"
 
-// NamesImage reports whether the source is the name or id of an image that an engine may have.
+// NamesImage reports whether the source is the name or id of an image for a bundled driver.
 func (a Artifact) NamesImage(c Compute) bool {
-	return c.Driver == ImageDriver && a.Source != "" && !strings.HasPrefix(a.Source, "/")
+	return IsImplied(DriverCompute, c.Driver, CapContainers) && a.IsReference()
 }
+
+// IsReference reports whether the source is not a path. For a driver with CapContainers, it then names an image.
+func (a Artifact) IsReference() bool { return a.Source != "" && !strings.HasPrefix(a.Source, "/") }
 
 // abbreviate keeps a Replica small: every status asks each member for one.
 func abbreviate(d Digest) string {

@@ -199,6 +199,10 @@ type Attribute struct {
 	Required  bool            `json:"required,omitempty"`
 	Sensitive bool            `json:"sensitive,omitempty"`
 	Doc       string          `json:"doc"`
+	// InSandbox is what a drill does with a workload attribute: keep, drop, privileged or hardware.
+	InSandbox string `json:"in_sandbox,omitempty"`
+	// AllowedBy names the attribute of the target that must list its values.
+	AllowedBy string `json:"allowed_by,omitempty"`
 	// Recent: an older version of the driver on some node does not know the attribute.
 	Recent bool `json:"-"`
 }

@@ -80,8 +80,19 @@ func (s *Spec) UsersPin(route *RouteSpec) *SecretPin {
 func (s *Spec) InstanceSecrets() []SecretPin {
 	return slices.DeleteFunc(slices.Clone(s.Secrets), func(pin SecretPin) bool {
 		return slices.ContainsFunc(s.Routes, func(r RouteSpec) bool { return r.Filters.UsersSecret() == pin.Name }) &&
-			!s.givesSecret(pin.Name)
+			!s.givesSecret(pin.Name) && !s.Compute.hasSecret(pin.Name)
 	})
+}
+
+// GivesSecrets reports whether the driver must give secrets to instances. Those of its compute block do not count.
+func (s *Spec) GivesSecrets() bool {
+	return slices.ContainsFunc(s.InstanceSecrets(), func(pin SecretPin) bool {
+		return s.givesSecret(pin.Name) || !s.Compute.hasSecret(pin.Name)
+	})
+}
+
+func (c Compute) hasSecret(name string) bool {
+	return strings.Contains(string(c.Config), SecretPlaceholder(name))
 }
 
 // givesSecret reports whether a variable or a file of the instances has a secret.

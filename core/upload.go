@@ -37,10 +37,8 @@ func (u *Upload) Source(service string) string { return UploadRoot + "/" + servi
 // IsUploaded reports whether the source is that of an upload.
 func (a Artifact) IsUploaded() bool { return strings.HasPrefix(a.Source, UploadRoot+"/") }
 
-// TakesUploads reports whether the driver copies a file when it pins it. An upload exists only during that call.
-func (c Compute) TakesUploads() bool {
-	return c.Driver == "process" || c.Driver == "libvirt" || c.Driver == ImageDriver
-}
+// TakesUploads reports whether the driver is a bundled one that takes uploads. Driver.Can answers for every driver.
+func (c Compute) TakesUploads() bool { return IsImplied(DriverCompute, c.Driver, CapUploads) }
 
 // Pieces names pieces of an upload by the digests of their content.
 type Pieces struct {

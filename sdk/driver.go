@@ -116,12 +116,19 @@ type Schema []Attribute
 
 // Attribute is one attribute of a schema.
 type Attribute struct {
-	Name      string   // as written in HCL: lower case, digits and _
-	Type      cty.Type // any type except capsules
-	Default   cty.Value
-	Required  bool
-	Sensitive bool   // logs, plans and the audit log never show its value
+	Name     string   // as written in HCL: lower case, digits and _
+	Type     cty.Type // any type except capsules
+	Default  cty.Value
+	Required bool
+	// Sensitive: logs, plans and the audit log never show its value. A compute block must take it from a secret, whose
+	// value Create gets in its place. A route cannot set it.
+	Sensitive bool
 	Doc       string // one sentence
+
+	InSandbox SandboxUse // of a workload attribute; only with CapSandbox
+	// AllowedBy names the list of strings in the target schema that must have the values of a workload attribute, or the
+	// keys of a map. A drill adds each of them to its own target, up to the first colon.
+	AllowedBy string
 }
 
 // ConfigureRequest binds a driver process to a target.

@@ -41,6 +41,10 @@ func isNewer(a, b *core.Driver) bool {
 
 // HasCapability reports whether a driver has a capability, on every node that has it.
 func HasCapability(r Reader, kind core.DriverKind, name, capability string) bool {
+	if core.IsImplied(kind, name, capability) {
+		return true
+	}
+
 	found := false
 	for _, d := range Drivers.All(r) {
 		if d.Kind != kind || d.Name != name {
@@ -52,4 +56,16 @@ func HasCapability(r Reader, kind core.DriverKind, name, capability string) bool
 		found = true
 	}
 	return found
+}
+
+// ComputeCan is HasCapability for a compute driver.
+func ComputeCan(r Reader, name, capability string) bool {
+	return HasCapability(r, core.DriverCompute, name, capability)
+}
+
+// ComputeDriver is DriverOf for a compute driver. If no node has it, the result has only its kind and name.
+func ComputeDriver(r Reader, name string) *core.Driver {
+	d, _ := DriverOf(r, core.DriverCompute, name)
+	d.Kind, d.Name = core.DriverCompute, name
+	return &d
 }

@@ -202,6 +202,7 @@ func schemaToWire(schema sdk.Schema) ([]*driverv1.Attribute, error) {
 			return nil, fmt.Errorf("attribute %q: type: %w", a.Name, err)
 		}
 		w := &driverv1.Attribute{Name: a.Name, Type: typ, Required: a.Required, Sensitive: a.Sensitive, Doc: text(a.Doc)}
+		w.InSandbox, w.AllowedBy = string(a.InSandbox), a.AllowedBy
 		if a.Default != cty.NilVal {
 			w.Default, err = ctyjson.Marshal(a.Default, a.Type)
 			if err != nil {
@@ -217,6 +218,7 @@ func schemaFromWire(in []*driverv1.Attribute) (sdk.Schema, error) {
 	var out sdk.Schema
 	for _, w := range in {
 		a := sdk.Attribute{Name: w.GetName(), Required: w.GetRequired(), Sensitive: w.GetSensitive(), Doc: w.GetDoc()}
+		a.InSandbox, a.AllowedBy = sdk.SandboxUse(w.GetInSandbox()), w.GetAllowedBy()
 		var err error
 		a.Type, err = ctyjson.UnmarshalType(w.GetType())
 		if err != nil {

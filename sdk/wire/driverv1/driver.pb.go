@@ -348,6 +348,8 @@ type DescribeResponse struct {
 	// "freeze" (Instance.cgroup), "origins" (Evidence.digest of a signature may be that of the file or
 	// manifest from which the artifact was unpacked), "hosts" (CreateRequest.hosts), "projects" (CreateRequest.project
 	// and dns, Instance.ip), "images" (DescribeImage), "find-volumes" (FindVolume), "exec" (Exec).
+	// Also "uploads" (Resolve keeps a copy of a file), "processes" (instances see the files of their node),
+	// "containers" (instances are containers on their node), "sandbox" (drills run the driver; Attribute.in_sandbox).
 	// Traffic: "http" and "tcp" (listeners), "tls" (listeners with TLS), "hold" (Hold, Release), "latencies"
 	// (CountLatencies), "route-check" (CheckRoute),
 	// "sticky" (Route.sticky), "wildcard-hosts" (Route.host); for Route.filters "allow", "rate-limit",
@@ -471,10 +473,17 @@ type Attribute struct {
 	Default []byte `protobuf:"bytes,3,opt,name=default,proto3" json:"default,omitempty"`
 	// The configuration must have it. A required attribute has no default.
 	Required bool `protobuf:"varint,4,opt,name=required,proto3" json:"required,omitempty"`
-	// Logs, plans and the audit log never show the value.
+	// Logs, plans and the audit log never show the value. A compute block must take it from a secret, whose value
+	// Create gets in its place. A route cannot set it.
 	Sensitive bool `protobuf:"varint,5,opt,name=sensitive,proto3" json:"sensitive,omitempty"`
 	// One sentence; not empty.
-	Doc           string `protobuf:"bytes,6,opt,name=doc,proto3" json:"doc,omitempty"`
+	Doc string `protobuf:"bytes,6,opt,name=doc,proto3" json:"doc,omitempty"`
+	// With the capability "sandbox", what a drill does with a service that sets this workload attribute: "keep" it, "drop"
+	// it, or not test the service because it is "privileged" or needs "hardware". Any other value: it is not tested.
+	InSandbox string `protobuf:"bytes,7,opt,name=in_sandbox,json=inSandbox,proto3" json:"in_sandbox,omitempty"`
+	// The list of strings in the target schema that must have the values of this workload attribute, or the keys of a map.
+	// A drill adds each of them to its own target, up to the first colon.
+	AllowedBy     string `protobuf:"bytes,8,opt,name=allowed_by,json=allowedBy,proto3" json:"allowed_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -547,6 +556,20 @@ func (x *Attribute) GetSensitive() bool {
 func (x *Attribute) GetDoc() string {
 	if x != nil {
 		return x.Doc
+	}
+	return ""
+}
+
+func (x *Attribute) GetInSandbox() string {
+	if x != nil {
+		return x.InSandbox
+	}
+	return ""
+}
+
+func (x *Attribute) GetAllowedBy() string {
+	if x != nil {
+		return x.AllowedBy
 	}
 	return ""
 }
@@ -1025,14 +1048,18 @@ const file_instar_driver_v1_driver_proto_rawDesc = "" +
 	"\fcapabilities\x18\x06 \x03(\tR\fcapabilities\x123\n" +
 	"\x06target\x18\a \x03(\v2\x1b.instar.driver.v1.AttributeR\x06target\x127\n" +
 	"\bworkload\x18\b \x03(\v2\x1b.instar.driver.v1.AttributeR\bworkload\x12\x14\n" +
-	"\x05guide\x18\t \x01(\tR\x05guide\"\x99\x01\n" +
+	"\x05guide\x18\t \x01(\tR\x05guide\"\xd7\x01\n" +
 	"\tAttribute\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\fR\x04type\x12\x18\n" +
 	"\adefault\x18\x03 \x01(\fR\adefault\x12\x1a\n" +
 	"\brequired\x18\x04 \x01(\bR\brequired\x12\x1c\n" +
 	"\tsensitive\x18\x05 \x01(\bR\tsensitive\x12\x10\n" +
-	"\x03doc\x18\x06 \x01(\tR\x03doc\"\xad\x01\n" +
+	"\x03doc\x18\x06 \x01(\tR\x03doc\x12\x1d\n" +
+	"\n" +
+	"in_sandbox\x18\a \x01(\tR\tinSandbox\x12\x1d\n" +
+	"\n" +
+	"allowed_by\x18\b \x01(\tR\tallowedBy\"\xad\x01\n" +
 	"\x10ConfigureRequest\x12\x16\n" +
 	"\x06target\x18\x01 \x01(\tR\x06target\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +

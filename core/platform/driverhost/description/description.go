@@ -42,6 +42,7 @@ func attributes(schema sdk.Schema) ([]core.Attribute, error) {
 			return nil, fmt.Errorf("attribute %q: type: %w", a.Name, err)
 		}
 		c := core.Attribute{Name: a.Name, Type: typ, Required: a.Required, Sensitive: a.Sensitive, Doc: a.Doc}
+		c.InSandbox, c.AllowedBy = string(a.InSandbox), a.AllowedBy
 		if a.Default != cty.NilVal {
 			c.Default, err = ctyjson.Marshal(a.Default, a.Type)
 			if err != nil {
