@@ -14,6 +14,7 @@ import (
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/driverhost"
 	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
+	"github.com/instarhq/instar/core/state"
 )
 
 // firstAttempt is the time for which the start waits for the descriptions of drivers, and then for the targets. Slower
@@ -34,19 +35,25 @@ func (d *Daemon) startDrivers(ctx context.Context) (err error) {
 	}
 	config := d.dir.Host(&record)
 	config.AutoLock, config.Observer, config.Logger = d.cfg.AutoLock, d.telemetry, d.log
+	config.Published = func() (all []core.Driver) {
+		for _, driver := range state.Drivers.All(d.state.View()) {
+			all = append(all, driver)
+		}
+		return all
+	}
 	d.host, err = driverhost.New(config)
 	if err != nil {
 		return err
 	}
 	if err := d.trustBundled(); err != nil {
-		return errors.Join(err, d.host.Close())
+		d.log.Error("cannot accept all bundled drivers", "error", err) // their targets report it
 	}
 	found, slow := d.discover(ctx)
 	linked, err := d.openLinks()
 	if err != nil {
 		return errors.Join(err, d.host.Close())
 	}
-	record.Targets, err = configure(d.targets(), found)
+	record.Targets, err = d.configureEach(found)
 	if err == nil {
 		record.Targets = slices.Concat(record.Targets, d.formerRelay(), d.formerAddresses(), linked)
 		err = d.dir.WriteNode(&record) // before the first process exists
@@ -167,6 +174,23 @@ func (d *Daemon) openTargets(ctx context.Context, targets []datadir.Target) {
 		})
 	}
 	group.Wait()
+}
+
+// configureEach is configure for a start. A block that does not fit the installed driver stays unchecked, so that only
+// its target fails. The previous version of the driver may still accept it.
+func (d *Daemon) configureEach(drivers []core.Driver) (all []datadir.Target, err error) {
+	for _, t := range d.targets() {
+		one, err := configure([]Target{t}, drivers)
+		if err != nil {
+			d.log.Error("a target does not fit its driver", "kind", t.Kind, "driver", t.Driver, "target", t.Name, "error", err)
+			one, err = configure([]Target{t}, nil)
+		}
+		if err != nil {
+			return nil, err // no driver could read it
+		}
+		all = append(all, one...)
+	}
+	return all, nil
 }
 
 // configure decodes the configurations of the targets with the schemas of their drivers.

@@ -12,8 +12,8 @@ import (
 	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
 )
 
-// Validate checks a configuration without a data directory: the values, and the targets' blocks with the schemas of the
-// installed drivers. It launches each driver once to read its description.
+// Validate checks a configuration, and writes nothing to its data directory: the values, and the targets' blocks with
+// the schemas of the installed drivers. It launches only those that the daemon would launch.
 func Validate(ctx context.Context, cfg Config) error {
 	if err := cfg.complete(); err != nil {
 		return err
@@ -29,9 +29,15 @@ func validateTargets(ctx context.Context, cfg Config) (_ []core.Driver, err erro
 		return nil, fmt.Errorf("validate: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
+
+	lockDir := cfg.DataDir
+	if cfg.AutoLock {
+		lockDir = temp
+	}
 	host, err := driverhost.New(driverhost.Config{
-		PluginDirs: cfg.PluginDirs, StateDir: filepath.Join(temp, "drivers"), LockFile: filepath.Join(temp, lockfile.Name),
-		AutoLock: true, Cluster: "validate", Node: cfg.Node, Generation: 1, Logger: cfg.Logger,
+		PluginDirs: cfg.PluginDirs, StateDir: filepath.Join(temp, "drivers"),
+		LockFile: filepath.Join(lockDir, lockfile.Name), AutoLock: cfg.AutoLock, TrustedDir: cfg.bundled,
+		Cluster: "validate", Node: cfg.Node, Generation: 1, Logger: cfg.Logger,
 	})
 	if err != nil {
 		return nil, err
@@ -74,4 +80,12 @@ func missingDrivers(cfg Config, found []core.Driver, problems []driverhost.Probl
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// AcceptedDrivers describes the drivers that a daemon with a configuration would launch.
+func AcceptedDrivers(ctx context.Context, cfg Config) ([]core.Driver, error) {
+	if err := cfg.complete(); err != nil {
+		return nil, err
+	}
+	return validateTargets(ctx, cfg)
 }

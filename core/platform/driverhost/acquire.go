@@ -193,7 +193,12 @@ func (t *target) launch(ctx context.Context) (*session, error) {
 			return nil, err
 		}
 	}
-	return t.launchImage(ctx, img)
+
+	s, err := t.launchImage(ctx, img)
+	if err != nil && ctx.Err() == nil && t.isBad(img.path, img.digest, false, err) {
+		return t.launch(ctx)
+	}
+	return s, err
 }
 
 func (t *target) launchImage(ctx context.Context, img image) (*session, error) {
@@ -202,7 +207,7 @@ func (t *target) launchImage(ctx context.Context, img image) (*session, error) {
 		return nil, err
 	}
 	proc, err := launch.Start(ctx, launch.Options{
-		Path: img.path, Dir: dir, SocketDir: t.host.sockets, Log: filepath.Join(t.dir, "log"),
+		Path: img.path, Dir: dir, SocketDir: t.host.sockets, Log: t.logPath(),
 		Env: launch.Environment(t.host.cfg.Logger.GetLevel()), Timeout: t.host.timing.handshake,
 		Logger: t.log.Named("plugin"),
 	})

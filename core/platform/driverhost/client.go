@@ -65,7 +65,12 @@ func (c *computeClient) Fetch(ctx context.Context, artifact sdk.Artifact, progre
 
 func (c *computeClient) Create(ctx context.Context, spec sdk.InstanceSpec) (sdk.Instance, error) {
 	return call(ctx, c.t, "Create", workCall,
-		func(ctx context.Context, d sdk.Compute) (sdk.Instance, error) { return d.Create(ctx, spec) })
+		func(ctx context.Context, d sdk.Compute) (sdk.Instance, error) { return d.Create(ctx, c.fit(spec)) })
+}
+
+func (c *computeClient) fit(spec sdk.InstanceSpec) sdk.InstanceSpec {
+	spec.Config = c.t.fitWorkload(spec.Config)
+	return spec
 }
 
 func (c *computeClient) Destroy(ctx context.Context, id string, grace time.Duration) error {
@@ -144,7 +149,7 @@ func (c *computeClient) ListVersions(ctx context.Context, source string) ([]stri
 
 func (c *computeClient) CheckWorkload(ctx context.Context, spec sdk.InstanceSpec) error {
 	return run(ctx, c.t, "CheckWorkload", quickCall, func(ctx context.Context, d sdk.WorkloadChecker) error {
-		return d.CheckWorkload(ctx, spec)
+		return d.CheckWorkload(ctx, c.fit(spec))
 	})
 }
 
@@ -153,7 +158,7 @@ func (c *computeClient) RunHealthCommand(
 ) (sdk.HealthResult, error) {
 	return call(ctx, c.t, "RunHealthCommand", timeout+quickCall,
 		func(ctx context.Context, d sdk.HealthCommander) (sdk.HealthResult, error) {
-			return d.RunHealthCommand(ctx, spec, timeout)
+			return d.RunHealthCommand(ctx, c.fit(spec), timeout)
 		})
 }
 
@@ -182,7 +187,9 @@ func (c *computeClient) Exec(
 
 func (c *computeClient) FindObstacle(ctx context.Context, spec sdk.InstanceSpec) (string, error) {
 	return call(ctx, c.t, "FindObstacle", quickCall,
-		func(ctx context.Context, d sdk.ObstacleFinder) (string, error) { return d.FindObstacle(ctx, spec) })
+		func(ctx context.Context, d sdk.ObstacleFinder) (string, error) {
+			return d.FindObstacle(ctx, c.fit(spec))
+		})
 }
 
 type trafficClient struct{ driverClient }
@@ -193,7 +200,10 @@ func (c *trafficClient) CheckRoute(ctx context.Context, route sdk.Route) error {
 }
 
 func (c *trafficClient) Apply(ctx context.Context, route sdk.Route) error {
-	return run(ctx, c.t, "Apply", quickCall, func(ctx context.Context, d sdk.Traffic) error { return d.Apply(ctx, route) })
+	return run(ctx, c.t, "Apply", quickCall, func(ctx context.Context, d sdk.Traffic) error {
+		route.Config = c.t.fitWorkload(route.Config)
+		return d.Apply(ctx, route)
+	})
 }
 
 func (c *trafficClient) Observe(ctx context.Context, route string) (sdk.Observation, error) {

@@ -5,12 +5,11 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"maps"
-	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/driverhost/description"
 )
 
 // The configuration of a target has the defaults of one version of its driver, and a process may run another one. The
@@ -22,32 +21,27 @@ import (
 func (t *target) fit(
 	ctx context.Context, s *session, config json.RawMessage,
 ) (fitted json.RawMessage, unknown []string) {
-	var values map[string]json.RawMessage
-	if json.Unmarshal(config, &values) != nil {
-		return config, nil // it is empty, or the driver reports the mistake
+	return description.Fit(config, s.desc.Target, func() []core.Attribute { return t.otherAttributes(ctx) })
+}
+
+// fitWorkload is fit for the configuration of an instance or a route, and the current process. A revision has the
+// defaults of the version with which it was applied, which may be newer.
+func (t *target) fitWorkload(config json.RawMessage) json.RawMessage {
+	t.mu.Lock()
+	s := t.current
+	t.mu.Unlock()
+	if s == nil {
+		return config
 	}
-	unknown = slices.DeleteFunc(slices.Sorted(maps.Keys(values)), func(name string) bool {
-		_, isKnown := s.desc.Target.Attribute(name)
-		return isKnown
-	})
-	if len(unknown) == 0 {
-		return config, nil
-	}
-	others := t.otherAttributes(ctx)
-	unknown = slices.DeleteFunc(unknown, func(name string) bool {
-		isDefault := slices.ContainsFunc(others, func(a core.Attribute) bool {
-			return a.Name == name && hasDefault(&a, values[name])
-		})
-		if isDefault {
-			delete(values, name)
+
+	fitted, _ := description.Fit(config, s.desc.Workload, func() []core.Attribute {
+		versions := description.Cached(t.host.cfg.StateDir)
+		if t.host.cfg.Published != nil {
+			versions = append(versions, t.host.cfg.Published()...)
 		}
-		return isDefault
+		return description.Join(versions, t.key.kind, t.key.driver).Workload
 	})
-	fitted, err := json.Marshal(values)
-	if err != nil {
-		return config, unknown
-	}
-	return fitted, unknown
+	return fitted
 }
 
 // otherAttributes returns the attributes of the versions whose defaults a configuration may have: the installed binary,
@@ -71,15 +65,6 @@ func (t *target) rememberAttributes(s *session) {
 	}
 }
 
-// hasDefault reports whether a value is the default of an attribute, or null.
-func hasDefault(a *core.Attribute, value json.RawMessage) bool {
-	var given, fallback any
-	if json.Unmarshal(value, &given) != nil {
-		return false
-	}
-	return given == nil || json.Unmarshal(a.Default, &fallback) == nil && reflect.DeepEqual(given, fallback)
-}
-
 // digestSettings returns a short digest of a configuration. It leaves out sensitive attributes, and those with their
 // default, which depends on the version of the driver.
 func digestSettings(schema []core.Attribute, config json.RawMessage) string {
@@ -89,7 +74,7 @@ func digestSettings(schema []core.Attribute, config json.RawMessage) string {
 	set := map[string]json.RawMessage{}
 	for i := range schema {
 		a := &schema[i]
-		if value, has := values[a.Name]; has && !a.Sensitive && !hasDefault(a, value) {
+		if value, has := values[a.Name]; has && !a.Sensitive && !description.HasDefault(a, value) {
 			set[a.Name] = value
 		}
 	}
@@ -101,7 +86,10 @@ func digestSettings(schema []core.Attribute, config json.RawMessage) string {
 // send configures a process. Every configuration takes this way.
 func (t *target) send(ctx context.Context, s *session, config json.RawMessage) error {
 	fitted, unknown := t.fit(ctx, s, config)
-	err := s.configure(ctx, t.request(fitted))
+	err := description.Check(s.desc.Target, fitted) // a careless driver would ignore a misspelled restriction
+	if err == nil {
+		err = s.configure(ctx, t.request(fitted))
+	}
 	t.mu.Lock()
 	outdated := t.outdated
 	t.mu.Unlock()

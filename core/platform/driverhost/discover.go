@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/driverhost/description"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/durable"
 	"github.com/instarhq/instar/sdk/launch"
@@ -157,6 +158,9 @@ func (h *Host) accepted(kind core.DriverKind, driver string) (image, error) {
 	if err != nil {
 		return image{}, err
 	}
+	if filepath.Dir(img.path) == h.cfg.TrustedDir {
+		return img, nil
+	}
 	if h.cfg.AutoLock {
 		if err := h.lock.LockNew(img.path, img.digest); err != nil {
 			return image{}, err
@@ -171,7 +175,7 @@ func (h *Host) describe(ctx context.Context, f file) (*core.Driver, error) {
 	if err != nil {
 		return nil, err
 	}
-	cache := filepath.Join(h.cfg.StateDir, "descriptions")
+	cache := description.CacheDir(h.cfg.StateDir)
 	entry := filepath.Join(cache, strings.TrimPrefix(string(img.digest), "sha256:")+".json")
 	var d core.Driver
 	// The description is only a cache, so an unreadable entry is replaced.

@@ -31,6 +31,11 @@ type Config struct {
 	Observer   Observer // nil: calls are not counted
 	Logger     hclog.Logger
 
+	// TrustedDir has binaries that need no entry in the lock file; empty: none.
+	TrustedDir string
+	// Published returns the drivers of all nodes; nil: none.
+	Published func() []core.Driver
+
 	timing timing // for tests; zero: defaultTiming
 }
 

@@ -15,8 +15,8 @@ import (
 	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
 )
 
-// If an upgrade ends the old process first, a rollback needs the old binary, which is not on disk any more. So a copy
-// of the running binary is kept until the new process has worked for some time:
+// A rollback needs the old binary, which is not on disk any more. So a copy of the running binary is kept until the new
+// process has worked for some time:
 //
 //	targets/KIND_DRIVER_NAME/previous/SHA256/BINARY
 
@@ -27,6 +27,7 @@ func (t *target) keepBinary(s *session) error {
 	if kept, ok := t.previous(); ok && kept.digest == s.digest {
 		return nil
 	}
+	s.settled = false // if it stays, it deletes the copy again
 	if err := os.RemoveAll(t.previousDir()); err != nil {
 		return err
 	}
@@ -84,27 +85,40 @@ func (t *target) previous() (image, bool) {
 	return image{}, false
 }
 
-// isBad records that the process of a new binary has failed, and reports whether to return to the previous one. One
-// crash is not enough, because the process may have been killed.
-func (t *target) isBad(s *session, crashed bool) bool {
+// crashLimit is the number of crashes after which a new binary is bad. One is not enough, because the process may have
+// been killed.
+const crashLimit = 2
+
+// isBad records that a new binary has failed, and reports whether to return to the previous one.
+func (t *target) isBad(path string, digest core.Digest, crashed bool, cause error) bool {
 	kept, ok := t.previous()
-	if !ok || kept.digest == s.digest {
+	if !ok || kept.digest == digest {
 		return false
 	}
-	if t.upgrade.digest != s.digest {
-		t.upgrade = upgradePlan{digest: s.digest, since: time.Now()}
+	if t.upgrade.digest != digest {
+		t.upgrade = upgradePlan{digest: digest, since: time.Now()}
 	}
 	if crashed {
 		t.upgrade.crashes++
 	}
-	if crashed && t.upgrade.crashes < 2 {
+	if crashed && t.upgrade.crashes < crashLimit {
 		return false
 	}
 	t.upgrade.failed, t.upgrade.next = true, time.Now().Add(10*t.upgrade.pause.next())
 	t.setOutdated(fmt.Sprintf(
-		"the old version (%s) still runs because the new binary %s does not work; see the target's log",
-		kept.digest.Short(), s.digest.Short()))
+		"the old version (%s) still runs because the new binary %s does not work: %s; its log is %s%s",
+		kept.digest.Short(), digest.Short(), sentence(cause), t.logPath(), t.rollbackHint(path)))
 	return true
+}
+
+// rollbackHint returns the end of a reason, with the command that puts the previous binary in place of a new one.
+func (t *target) rollbackHint(installed string) string {
+	kept, ok := t.previous()
+	if !ok {
+		return ""
+	}
+	return fmt.Sprintf(". To roll back, run on the node: instar driver install -upgrade -data-dir %s -dir %s %s",
+		filepath.Dir(t.host.cfg.LockFile), filepath.Dir(installed), kept.path)
 }
 
 // settle deletes the previous binary when the new one has worked for some time.

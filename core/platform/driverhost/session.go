@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/driverhost/description"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/launch"
 )
@@ -88,16 +89,7 @@ func describe(
 		return d, fmt.Errorf("%s is the %s driver %q: the name of its file must be %s",
 			binaryName(kind, name), d.Kind, d.Name, binaryName(core.DriverKind(d.Kind), d.Name))
 	}
-	if d.Version == "" {
-		return d, errors.New("its description has no version")
-	}
-	if d.Scope != sdk.ScopeNode && d.Scope != sdk.ScopeCluster {
-		return d, fmt.Errorf("its description has scope %q: it is node or cluster", d.Scope)
-	}
-	if err := errors.Join(d.Target.Validate(), d.Workload.Validate()); err != nil {
-		return d, fmt.Errorf("its description has a wrong schema: %w", err)
-	}
-	return d, nil
+	return d, description.Validate(d)
 }
 
 // configure assigns the process to the target.

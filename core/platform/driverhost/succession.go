@@ -30,7 +30,8 @@ func (l *launched) mayServe() bool { return l != nil && l.Alive() && !handover.I
 func (t *target) acquireDataPlane(ctx context.Context) (*session, error) {
 	r := t.readRecord()
 	s := t.reattach(ctx, r)
-	if s != nil && t.hangs(ctx, s) {
+	hasFailed := s != nil && t.upgrade.failed && s.digest == t.upgrade.digest
+	if hasFailed || s != nil && t.hangs(ctx, s) {
 		s.leave()
 		s = nil
 	}

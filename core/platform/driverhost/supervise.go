@@ -8,6 +8,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/launch"
 )
 
 // hangLimit is the number of consecutive timeouts of Configure after which the process is replaced.
@@ -79,12 +80,12 @@ func (t *target) live(ctx context.Context) (stable bool, err error) {
 		s.leave()
 		return stable, ctx.Err()
 	}
+	if hasCrashed := !s.up.IsZero() && !stable && !s.isDraining(); hasCrashed {
+		t.isBad(s.path, s.digest, true, err)
+	}
 	if t.key.takesOver() {
 		s.leave() // if it still runs, it may serve until its successor does
 		return stable, errors.Join(err, t.forgetEnded(s))
-	}
-	if !s.up.IsZero() && !stable {
-		t.isBad(s, true)
 	}
 	if stopErr := s.stop(); stopErr != nil {
 		return stable, errors.Join(err, stopErr)
@@ -113,7 +114,7 @@ func (t *target) stay(ctx context.Context, s *session) (*session, error) {
 		if err != nil {
 			retry = time.After(pause.next())
 		}
-		if hangs >= hangLimit || (err != nil && ctx.Err() == nil && s.up.IsZero() && t.isBad(s, false)) {
+		if hangs >= hangLimit || (err != nil && ctx.Err() == nil && s.up.IsZero() && t.isBad(s.path, s.digest, false, err)) {
 			return err
 		}
 		return nil
@@ -136,6 +137,7 @@ func (t *target) stay(ctx context.Context, s *session) (*session, error) {
 		case <-retry:
 			err = configure()
 		case <-look.C:
+			_ = launch.RotateLog(t.logPath()) // for drivers that do not; a missing log needs none
 			deaf = t.ping(s, deaf)
 			if !deaf.IsZero() && time.Since(deaf) > s.timing.deaf {
 				err = fmt.Errorf("its process %d gave no sign of life for %s", s.proc.State().PID, s.timing.deaf)

@@ -70,6 +70,7 @@ func newTarget(h *Host, key targetKey) (*target, error) {
 }
 
 func (t *target) stateDir() string   { return filepath.Join(t.dir, "state") }
+func (t *target) logPath() string    { return filepath.Join(t.dir, "log") }
 func (t *target) launchRoot() string { return filepath.Join(t.dir, "launch") }
 
 // configured sets the configuration. The channel receives the result of the first attempt with it.

@@ -1,6 +1,7 @@
 package driverhost
 
 import (
+	"errors"
 	"path/filepath"
 
 	"golang.org/x/sync/errgroup"
@@ -12,21 +13,23 @@ import (
 // only once.
 func (h *Host) Trust(binaries []string) error {
 	found := make([]image, len(binaries))
+	unreadable := make([]error, len(binaries))
 	var group errgroup.Group
 	group.SetLimit(discoverers)
 	for i, binary := range binaries {
-		group.Go(func() (err error) {
-			found[i], err = h.images.read(binary)
-			return err
+		group.Go(func() error {
+			found[i], unreadable[i] = h.images.read(binary)
+			return nil
 		})
 	}
-	if err := group.Wait(); err != nil {
-		return err
-	}
-	return h.lock.Edit(func(c *lockfile.Content) error {
-		for _, img := range found {
-			c.Drivers[filepath.Base(img.path)] = string(img.digest)
+	_ = group.Wait() // one unreadable file must not keep the others from running
+
+	return errors.Join(errors.Join(unreadable...), h.lock.Edit(func(c *lockfile.Content) error {
+		for i, img := range found {
+			if unreadable[i] == nil {
+				c.Drivers[filepath.Base(img.path)] = string(img.digest)
+			}
 		}
 		return nil
-	})
+	}))
 }

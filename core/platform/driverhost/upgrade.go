@@ -37,7 +37,7 @@ func (t *target) upgraded(ctx context.Context, s *session) (*session, error) {
 	if t.upgrade.digest != img.digest {
 		t.upgrade = upgradePlan{digest: img.digest, since: time.Now()}
 	}
-	if time.Now().Before(t.upgrade.next) || t.isWorking(s) {
+	if time.Now().Before(t.upgrade.next) || t.hasGivenUp() || t.isWorking(s) {
 		return s, nil
 	}
 	next, err := t.replace(ctx, s, img)
@@ -58,10 +58,13 @@ func (t *target) upgraded(ctx context.Context, s *session) (*session, error) {
 	if next == nil {
 		return s, err
 	}
-	t.setOutdated(fmt.Sprintf("old version %s (%s) still runs because the new binary %s cannot take over: %s",
-		next.desc.Version, next.digest.Short(), img.digest.Short(), sentence(err)))
+	t.setOutdated(fmt.Sprintf("old version %s (%s) still runs because the new binary %s cannot take over: %s%s",
+		next.desc.Version, next.digest.Short(), img.digest.Short(), sentence(err), t.rollbackHint(img.path)))
 	return next, nil
 }
+
+// hasGivenUp reports whether this daemon tries the new binary no more. Each crash of a data plane costs requests.
+func (t *target) hasGivenUp() bool { return t.key.takesOver() && t.upgrade.crashes >= crashLimit }
 
 // isWorking reports whether an upgrade must wait, because it would interrupt long calls such as the transfer of an
 // artifact.
@@ -80,6 +83,9 @@ func (k targetKey) takesOver() bool { return k.kind == core.DriverTraffic }
 func (t *target) replace(ctx context.Context, old *session, img image) (*session, error) {
 	if err := t.host.lock.Check(img.path, img.digest); err != nil {
 		return old, err
+	}
+	if err := t.keepBinary(old); err != nil {
+		return old, fmt.Errorf("keeping the old binary for the case that the new one fails: %w", err)
 	}
 	next, err := t.launchImage(ctx, img)
 	if err != nil {
@@ -124,9 +130,6 @@ func (t *target) takeOver(ctx context.Context, old, next *session) (*session, er
 // exchange ends the old process before it configures the new one. Calls wait during that time. If the new one fails,
 // the old binary is launched again.
 func (t *target) exchange(ctx context.Context, old, next *session) (*session, error) {
-	if err := t.keepBinary(old); err != nil {
-		return old, t.discard(old, next, fmt.Errorf("keeping the old binary for the case that the new one fails: %w", err))
-	}
 	defer t.holdCalls()()
 	t.retire(old)
 	config, version := t.wanted()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -36,6 +37,7 @@ func (u commands) driverInstallCommand() *cli.Command {
 			&cli.BoolFlag{
 				Name: "upgrade", Usage: "replace another version of the same driver; a running instard switches to it",
 			},
+			&cli.BoolFlag{Name: "force", Usage: "upgrade also if the new version refuses a target or a service"},
 		}, machineFlags()...),
 		Action: u.driverInstall,
 	}
@@ -50,14 +52,56 @@ func (u commands) driverInstall(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	out, err := m.Install(c.Context, installed.Request{
-		Source: from, SHA256: c.String("sha256"), Upgrade: c.Bool("upgrade"),
-	})
+
+	request := installed.Request{
+		Source: from, SHA256: c.String("sha256"), Upgrade: c.Bool("upgrade"), Force: c.Bool("force"),
+	}
+	if request.Upgrade && !request.Force {
+		request.Workloads, err = readWorkloads(c.Context, m)
+		if err != nil {
+			u.SayErr("warning: it is not checked whether this version accepts the services: %s\n", table.Clean(err.Error()))
+		}
+	}
+
+	out, err := m.Install(c.Context, request)
 	if err != nil {
 		return err
 	}
 	in, _ := m.Recorded() // without it, the advice is to add a target
 	return u.Show(c, out, func() error { return u.printInstallation(&out, len(in.TargetsOf(out.Kind, out.Name)) > 0) })
+}
+
+// readWorkloads returns the drivers' configurations in the desired and the serving revisions of all services.
+func readWorkloads(ctx context.Context, m installed.Machine) (all []installed.Block, err error) {
+	api, err := client.Open(client.Options{Address: m.Address})
+	if err != nil {
+		return nil, err
+	}
+	defer api.Close()
+	services, err := connect.All(ctx, api.Services, client.List{})
+	if err != nil {
+		return nil, err
+	}
+
+	for _, v := range services {
+		name := v.Service.Name
+		for _, number := range slices.Compact([]int{v.Service.Active, v.Service.Revision}) {
+			if number == 0 || v.Service.Deleting {
+				continue
+			}
+			revision, err := api.Revision(ctx, name, number)
+			if err != nil {
+				return all, err
+			}
+
+			c := revision.Spec.Compute
+			all = append(all, installed.Block{Kind: core.DriverCompute, Driver: c.Driver, Name: name, Config: c.Config})
+			for _, r := range revision.Spec.Routes {
+				all = append(all, installed.Block{Kind: core.DriverTraffic, Driver: r.Driver, Name: name, Config: r.Config})
+			}
+		}
+	}
+	return all, nil
 }
 
 func (u commands) printInstallation(out *installed.Outcome, hasTarget bool) error {
@@ -214,6 +258,14 @@ func localNode(c *cli.Context) (installed.Machine, error) {
 			return m, err
 		}
 		m.Plugins, m.Address = config.PluginDirs, config.Socket
+		m.Targets = []installed.Block{}
+		for _, t := range config.Targets {
+			values, err := t.Decode(nil, false)
+			if err != nil {
+				return m, err
+			}
+			m.Targets = append(m.Targets, installed.Block{Kind: t.Kind, Driver: t.Driver, Name: t.Name, Config: values})
+		}
 		if m.DataDir == "" {
 			m.DataDir = config.DataDir
 		}

@@ -3,6 +3,8 @@
 package description
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
 
 	"github.com/zclconf/go-cty/cty"
@@ -52,4 +54,25 @@ func attributes(schema sdk.Schema) ([]core.Attribute, error) {
 		out = append(out, c)
 	}
 	return out, nil
+}
+
+// Validate returns why the daemon cannot use a description.
+func Validate(d sdk.Description) error {
+	if d.Version == "" {
+		return errors.New("its description has no version")
+	}
+	if d.Scope != sdk.ScopeNode && d.Scope != sdk.ScopeCluster {
+		return fmt.Errorf("its description has scope %q: it is node or cluster", d.Scope)
+	}
+	if err := errors.Join(d.Target.Validate(), d.Workload.Validate()); err != nil {
+		return fmt.Errorf("its description has a wrong schema: %w", err)
+	}
+
+	// The node publishes it together with its other observations.
+	const maxBytes = core.MaxValueBytes / 2
+	public, err := Driver(d, 0)
+	if text, _ := json.Marshal(public); len(text) > maxBytes {
+		return fmt.Errorf("its description has %d KiB, and the limit is %d KiB", len(text)>>10, maxBytes>>10)
+	}
+	return err
 }

@@ -31,7 +31,7 @@ func Bundled(ctx context.Context, name string) ([]core.Driver, error) {
 		if path == "" {
 			continue
 		}
-		d, protocol, err := ask(ctx, path, path)
+		d, protocol, err := ask(ctx, path, path, nil)
 		if err != nil {
 			return out, err
 		}
@@ -62,8 +62,10 @@ func bundledPath(file string) string {
 	return path
 }
 
-// ask starts a binary once to read its description. source is the name of the binary in errors.
-func ask(ctx context.Context, path, source string) (d sdk.Description, protocol int, err error) {
+// ask starts a binary once to read its description. source is the name of the binary in errors. check may be nil.
+func ask(
+	ctx context.Context, path, source string, check func(context.Context, sdk.Driver, *sdk.Description) error,
+) (d sdk.Description, protocol int, err error) {
 	dir, err := launch.TempDir("id-")
 	if err != nil {
 		return d, 0, err
@@ -95,5 +97,8 @@ func ask(ctx context.Context, path, source string) (d sdk.Description, protocol 
 	if err != nil {
 		return d, 0, core.Errorf(core.CodeInvalid, "the driver does not answer Describe: %w", err)
 	}
-	return d, p.State().Protocol, nil
+	if check != nil {
+		err = check(ctx, driver, &d)
+	}
+	return d, p.State().Protocol, err
 }

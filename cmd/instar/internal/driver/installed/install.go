@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/driverhost/description"
 	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
+	"github.com/instarhq/instar/sdk"
 )
 
 // Request says what to install.
@@ -18,6 +20,9 @@ type Request struct {
 	Source  string // path or URL of the binary
 	SHA256  string // hex digits that it must have, with or without sha256: before them; empty: any
 	Upgrade bool   // replace a different binary of the same name
+	Force   bool   // also if the new one refuses a target or one of Workloads
+
+	Workloads []Block // of the services
 }
 
 // Outcome is the result of an installation.
@@ -58,7 +63,7 @@ func (m Machine) Install(ctx context.Context, r Request) (Outcome, error) {
 		return Outcome{}, core.Errorf(core.CodeConflict, "%s has the digest %s, not %s", r.Source, copied.digest, want).
 			WithHint("nothing was started or installed; compare the digest with the one that the vendor publishes")
 	}
-	i, err := describe(ctx, copied.path, r.Source)
+	i, err := m.describe(ctx, copied.path, r)
 	if err != nil {
 		return Outcome{}, err
 	}
@@ -118,8 +123,16 @@ type described struct{ lockfile.Installation }
 func (d described) fileName() string { return "instar-" + string(d.Kind) + "-" + d.Name }
 
 // describe starts the copy of a binary once, like instard does.
-func describe(ctx context.Context, path, source string) (described, error) {
-	d, protocol, err := ask(ctx, path, source)
+func (m Machine) describe(ctx context.Context, path string, r Request) (described, error) {
+	d, protocol, err := ask(ctx, path, r.Source, func(ctx context.Context, driver sdk.Driver, d *sdk.Description) error {
+		if err := description.Validate(*d); err != nil {
+			return core.Errorf(core.CodeInvalid, "%s: %w", r.Source, err)
+		}
+		if !r.Upgrade || r.Force {
+			return nil
+		}
+		return m.checkFit(ctx, driver, d, r.Workloads)
+	})
 	if err != nil {
 		return described{}, err
 	}

@@ -18,6 +18,7 @@ type Machine struct {
 	Dir     string   // where drivers are installed; empty: PluginDirs[0], or DataDir/plugins
 	Plugins []string // the plugin directories of the configuration
 	Address string   // of the node's API, for messages
+	Targets []Block  // of the configuration; nil: those of the last start of instard
 }
 
 // check returns an error if the data directory does not exist.
@@ -71,13 +72,9 @@ func (m Machine) searched(dir string) bool {
 
 // nodeRecord is the file in which instard records its name and targets.
 type nodeRecord struct {
-	Format  int    `json:"format"`
-	Node    string `json:"node"`
-	Targets []struct {
-		Kind   core.DriverKind `json:"kind"`
-		Driver string          `json:"driver"`
-		Name   string          `json:"name"`
-	} `json:"targets"`
+	Format  int     `json:"format"`
+	Node    string  `json:"node"`
+	Targets []Block `json:"targets"`
 }
 
 // recorded reads the targets of the last start of instard. Their processes run also while instard does not.
