@@ -10,11 +10,11 @@ import (
 	"github.com/instarhq/instar/core/state/targets"
 )
 
-// GiveUpTarget ends all waits for a target that cannot be controlled. The instances of a shared one count as gone.
+// GiveUpTarget ends all waits for a target that cannot be controlled. Its instances count as gone.
 func GiveUpTarget(tx *state.Tx, req core.TargetRequest, now time.Time) error {
 	lease, shared := state.Leases.Get(tx, req.Target)
 	if !shared {
-		return giveUpLocal(tx, req)
+		return giveUpLocal(tx, req, now)
 	}
 	if targets.WhyUncontrolled(tx, &lease) == "" {
 		return errControlled(req.Target)
@@ -31,7 +31,35 @@ func GiveUpTarget(tx *state.Tx, req core.TargetRequest, now time.Time) error {
 	return nil
 }
 
-func giveUpLocal(tx *state.Tx, req core.TargetRequest) error {
+// giveUpInstances ends the instances at a lost target of one node. It leaves those whose successor would write to their
+// volumes (I11).
+func giveUpInstances(tx *state.Tx, req core.TargetRequest, now time.Time) (ended int, writer string) {
+	for _, inst := range state.Instances.By(tx, state.ByNode, req.Node) {
+		if v, isLost := targets.Lost(tx, &inst); !isLost || v.ID != req.Target {
+			continue
+		}
+
+		svc, _ := state.Services.Get(tx, inst.Service)
+		revision, _ := state.Revisions.Get(tx, core.RevisionID(inst.Service, inst.Revision))
+		if len(revision.Spec.Volumes) > 0 && !svc.Deleting {
+			writer = inst.Service
+			continue
+		}
+		markGone(tx, &inst, now)
+		ended++
+	}
+	return ended, writer
+}
+
+func giveUpLocal(tx *state.Tx, req core.TargetRequest, now time.Time) error {
+	switch ended, writer := giveUpInstances(tx, req, now); {
+	case ended > 0:
+		return nil
+	case writer != "":
+		return core.Errorf(core.CodeConflict, "service %q may still write to its volumes at target %s", writer, req.Target).
+			WithHint("repair the target; or end its processes, and first run: instar service delete %s", writer)
+	}
+
 	on := targets.On(tx, req.Target)
 	switch t, has := on[req.Node]; {
 	case len(on) == 0:
@@ -40,11 +68,10 @@ func giveUpLocal(tx *state.Tx, req core.TargetRequest) error {
 	case !has:
 		return core.Errorf(core.CodeInvalid, "target %s is not shared: name a node that has it", req.Target).
 			WithHint("%s", targets.GiveUpCommand(req.Target, "NODE"))
-	case !t.CarriesRoutes():
-		return core.Errorf(core.CodeInvalid, "of the targets of one node, only those with routes can be given up").
-			WithHint("to give up its instances: instar cluster remove %s", req.Node)
 	case t.Healthy:
 		return errControlled(req.Target)
+	case !t.CarriesRoutes():
+		return core.Errorf(core.CodeInvalid, "target %s has neither instances nor routes to give up", req.Target)
 	}
 
 	node, _ := state.Nodes.Get(tx, req.Node)

@@ -9,8 +9,16 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// Risks returns the problems of shared targets, for the status and for the check of the cluster.
+// Risks returns the problems of shared and of removed targets, for the status and for the check of the cluster.
 func Risks(r state.Reader) (out []core.Risk) {
+	for _, v := range unconfigured(r) {
+		out = append(out, core.Risk{
+			Code: core.ProblemDriver, Severity: core.SeverityWarning, Subject: v.ID, Node: v.Node,
+			Message: "target " + v.ID + " on " + v.Node + " has instances that may still run, but " + v.Uncontrolled,
+			Hint:    "add its block again, and restart instard. If it is gone for good: " + GiveUpCommand(v.ID, v.Node),
+		})
+	}
+
 	for _, v := range Shared(r) {
 		lease, _ := state.Leases.Get(r, v.ID)
 		why := WhyUnreached(r, &lease)

@@ -217,7 +217,7 @@ func Local(r state.Reader) (views []core.TargetView) {
 			views = append(views, v)
 		}
 	}
-	return views
+	return append(views, unconfigured(r)...)
 }
 
 // Counts reports whether the status of a route still matters: its target is not given up, and has no other holder now.

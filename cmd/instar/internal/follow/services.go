@@ -25,7 +25,11 @@ func Deleted(api *client.Client, services ...string) Progress {
 				return "", err
 			}
 			left, err := Instances(ctx, api, name, func(*core.Instance) bool { return true })
-			return fmt.Sprintf("service %s is being deleted: %s left", name, english.Count(len(left), "instance")), err
+			text := fmt.Sprintf("service %s is being deleted: %s left", name, english.Count(len(left), "instance"))
+			if v.Waiting != "" {
+				text += "; it waits for " + v.Waiting
+			}
+			return text, err
 		}
 		return "", nil
 	}
