@@ -33,6 +33,10 @@ func (v *View) addLink() {
 // linkTimeout is how long an answer through a link may take. It is long, because callers have their own limits.
 const linkTimeout = time.Hour
 
+// singleDrain is the drain deadline of connections to a service that runs once, on a port without a route. New callers
+// wait meanwhile, and a connection that polls, or waits for a queue, neither ends nor looks idle to the proxy.
+const singleDrain = 3 * time.Second
+
 // linkConfig is the configuration of a link for the traffic driver proxy.
 type linkConfig struct {
 	ResponseTimeout string `json:"response_timeout,omitempty"`
@@ -88,6 +92,9 @@ func linkRoute(name, port string, s *core.Spec, link *core.Link) core.RouteSpec 
 				config.HTTP2 = config.HTTP2 || declared.HTTP2
 			}
 		}
+	}
+	if route.Drain == 0 && s.Single && route.Protocol == core.ProtocolTCP {
+		route.Drain = core.Duration(singleDrain)
 	}
 	if route.Drain == 0 {
 		route.Drain = core.Duration(defaultDrain)

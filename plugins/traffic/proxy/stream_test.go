@@ -241,3 +241,46 @@ func TestTCPHold(t *testing.T) {
 		t.Errorf("a held connection got %q, %v", got, err)
 	}
 }
+
+func TestHoldClosesOnlyIdleConnections(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.route.Protocol, r.route.Drain = sdk.ProtocolTCP, time.Hour
+	mayAnswer, answer := context.WithCancel(t.Context())
+	defer answer()
+	r.apply(pool(1, rawBackend(t, func(conn net.Conn, in *bufio.Reader) {
+		for lines := bufio.NewScanner(in); lines.Scan(); {
+			if lines.Text() == "slow" {
+				<-mayAnswer.Done()
+			}
+			_, _ = fmt.Fprintln(conn, "done")
+		}
+	})))
+	connect := func() (net.Conn, *bufio.Reader) {
+		c, in := r.dial()
+		_, _ = fmt.Fprintln(c, "quick")
+		if _, err := in.ReadString('\n'); err != nil {
+			t.Fatal(err)
+		}
+		return c, in
+	}
+	busy, busyIn := connect()
+	_, _ = fmt.Fprintln(busy, "slow")
+	connect()
+	r.dial()
+	waittest.Until(t, "all are in flight", func() bool { return r.endpoint().InFlight == 3 })
+
+	if err := r.driver.Hold(t.Context(), "web", sdk.HoldLimits{}); err != nil {
+		t.Fatal(err)
+	}
+	r.apply()
+	waittest.Until(t, "only the query is left", func() bool {
+		left := r.observe().Draining
+		return len(left) == 1 && left[0].InFlight == 1
+	})
+
+	answer()
+	if got, err := busyIn.ReadString('\n'); got != "done\n" {
+		t.Errorf("the query got %q, %v", got, err)
+	}
+}

@@ -7,6 +7,8 @@ import (
 	"net"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/instarhq/instar/plugins/traffic/proxy/http1"
 	"github.com/instarhq/instar/plugins/traffic/proxy/proxyheader"
 	"github.com/instarhq/instar/plugins/traffic/proxy/route"
@@ -45,7 +47,7 @@ func (p *attempt) upgrade() error {
 	}
 	up := p.x.up
 	p.x.flight.MarkLongLived()
-	t := tunnel{client: p.nc, up: up.Socket, linger: upgradeLinger}
+	t := tunnel{client: p.nc, up: up.Socket, linger: upgradeLinger, turns: &p.x.flight.Turns}
 	t.run(p.in.Bytes(), up.Reader.Bytes())
 	p.x.finish(route.Outcome{Now: time.Now()}, false)
 	return nil // and keep is false
@@ -71,7 +73,7 @@ func (l *Listener) serveTCP(c *client, conn net.Conn, r *route.Route) {
 		return
 	}
 	x.flight.MarkLongLived()
-	t := tunnel{client: conn, up: x.up.Socket}
+	t := tunnel{client: conn, up: x.up.Socket, turns: &x.flight.Turns}
 	var header []byte
 	if x.passage != nil && x.passage.ProxyProtocol != 0 {
 		header = proxyheader.Header{
@@ -88,6 +90,7 @@ type tunnel struct {
 	client net.Conn
 	up     net.Conn
 	linger time.Duration // for one direction after the other has ended; 0: no limit
+	turns  *route.Turns
 }
 
 // run copies until both directions have ended. fromClient and fromUp are bytes that were read ahead.
@@ -97,9 +100,9 @@ func (t *tunnel) run(fromClient, fromUp []byte) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		t.copy(plain(t.up), plain(t.client), fromClient)
+		t.copy(plain(t.up), plain(t.client), fromClient, t.turns.Ask, func() {})
 	}()
-	t.copy(plain(t.client), plain(t.up), fromUp)
+	t.copy(plain(t.client), plain(t.up), fromUp, t.turns.BeginAnswer, t.turns.EndAnswer)
 	<-done
 	_ = t.up.Close()
 	_ = t.client.Close()
@@ -116,10 +119,10 @@ func plain(c net.Conn) net.Conn {
 	return c
 }
 
-func (t *tunnel) copy(dst, src net.Conn, ahead []byte) {
+func (t *tunnel) copy(dst, src net.Conn, ahead []byte, begin, end func()) {
 	_, err := dst.Write(ahead)
 	if err == nil {
-		_, err = io.Copy(dst, src)
+		err = forward(dst, src, begin, end)
 	}
 	if err == nil {
 		if half, ok := dst.(interface{ CloseWrite() error }); ok {
@@ -134,4 +137,49 @@ func (t *tunnel) copy(dst, src net.Conn, ahead []byte) {
 	} else if t.linger > 0 {
 		_ = dst.SetReadDeadline(time.Now().Add(t.linger))
 	}
+}
+
+// The buffer of one direction. Between plain connections it has only the beginning of a large piece.
+const plainBuffer, tlsBuffer = 4 << 10, 32 << 10
+
+// forward is io.Copy, and calls begin and end around each piece.
+func forward(dst, src net.Conn, begin, end func()) error {
+	from, _ := src.(*net.TCPConn)
+	size := tlsBuffer
+	if _, isPlain := dst.(*net.TCPConn); isPlain && from != nil {
+		size = plainBuffer
+	}
+
+	for buffer := make([]byte, size); ; {
+		n, err := src.Read(buffer)
+		if n > 0 { // an error comes again with the next read
+			begin()
+			_, err = dst.Write(buffer[:n])
+			if err == nil && n == size && size == plainBuffer {
+				err = spliceReceived(dst, from)
+			}
+			end()
+		}
+
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// spliceReceived lets the kernel copy until it would have to wait for more data.
+func spliceReceived(dst net.Conn, src *net.TCPConn) error {
+	raw, err := src.SyscallConn()
+	for err == nil {
+		received := 0 // also after an error, which the next read returns
+		err = raw.Control(func(fd uintptr) { received, _ = unix.IoctlGetInt(int(fd), unix.SIOCINQ) })
+		if received == 0 {
+			break
+		}
+		_, err = io.CopyN(dst, src, int64(received))
+	}
+	return err
 }

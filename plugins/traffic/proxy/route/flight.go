@@ -11,8 +11,9 @@ type Flight struct {
 
 	Endpoint *Endpoint
 	Revision int
-	Preview  bool // claimed by the preview header
-	HTTP2    bool // the endpoint gets the request in HTTP/2
+	Preview  bool  // claimed by the preview header
+	HTTP2    bool  // the endpoint gets the request in HTTP/2
+	Turns    Turns // of a long-lived one
 
 	longLived  bool // see MarkLongLived
 	route      *Route
@@ -62,6 +63,7 @@ func (f *Flight) MarkLongLived() {
 	f.route.mu.Lock()
 	defer f.route.mu.Unlock()
 	f.longLived = true
+	f.Turns.answered.Store(int64(time.Since(started)))
 	if f.Endpoint.expired && !f.Preview {
 		f.Abort()
 	}

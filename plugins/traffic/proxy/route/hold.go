@@ -43,6 +43,7 @@ func (r *Route) Hold(limits sdk.HoldLimits) {
 	}
 	if r.hold == nil {
 		r.hold = &hold{waiting: make(map[*waiter]struct{})}
+		r.closeIdle()
 	} else {
 		r.hold.timer.Stop()
 	}

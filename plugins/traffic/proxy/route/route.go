@@ -39,6 +39,7 @@ type Route struct {
 	hold       *hold
 	waiting    waitQueue
 	gone       bool
+	looksIdle  bool // closeIdle has a timer
 	unserved   uint64
 }
 
@@ -78,6 +79,7 @@ func (r *Route) Apply(spec sdk.Route, options *Options) {
 			r.removeEndpoint(key, e, drainOf(spec.Drain))
 		}
 	}
+	r.closeIdle()
 	r.waiting.wake()
 }
 
