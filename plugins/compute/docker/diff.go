@@ -23,17 +23,12 @@ func isImmutable(c found) bool { return c.Config.Labels[labelImmutable] != "" }
 // fileChanges returns the changes of the container's files that are drift. The driver cannot distinguish files that the
 // program has written from those that a command in `docker exec` has written. So only a changed program file is drift,
 // if a command was run in the container. In an immutable instance every changed file is drift.
-func (t *target) fileChanges(ctx context.Context, c found, rec record) ([]string, error) {
-	immutable := isImmutable(c)
-	entered := rec.Container == c.ID && !rec.Entered.IsZero()
-	if !c.State.Running || !immutable && !entered {
-		return nil, nil // an ended instance is replaced anyway
-	}
+func (t *target) fileChanges(ctx context.Context, c found) ([]string, error) {
 	changed, err := t.diff(ctx, c)
 	if err != nil || len(changed) == 0 {
 		return nil, err
 	}
-	if !immutable {
+	if !isImmutable(c) {
 		program, err := t.programPaths(ctx, c)
 		if err != nil {
 			return nil, err
@@ -52,7 +47,7 @@ func (t *target) fileChanges(ctx context.Context, c found, rec record) ([]string
 // diff returns the changed files, without those that the engine itself changes.
 func (t *target) diff(ctx context.Context, c found) ([]container.FilesystemChange, error) {
 	var changes []container.FilesystemChange
-	err := t.engine.call(ctx, readTimeout, "diff of container "+c.Name,
+	err := t.engine.call(ctx, diffTimeout, "diff of container "+c.Name,
 		func(ctx context.Context, api *client.Client) error {
 			result, err := api.ContainerDiff(ctx, c.ID, client.ContainerDiffOptions{})
 			changes = result.Changes

@@ -150,10 +150,19 @@ func (t *target) recordEntry(m events.Message) {
 		return
 	}
 	id := t.instanceOf(m)
-	if r, err := t.readRecord(id); err == nil && (r.Container != m.Actor.ID || !r.Entered.IsZero()) {
+	r, err := t.readRecord(id)
+	if mayBeCheck(m, r.Checks) {
 		return
 	}
-	err := t.changeRecord(id, func(r *record) {
+
+	// Podman's events do not name the command.
+	if m.Action != "exec" || len(r.Checks) == 0 {
+		t.comparisons.expire(m.Actor.ID)
+	}
+	if err == nil && (r.Container != m.Actor.ID || !r.Entered.IsZero()) {
+		return
+	}
+	err = t.changeRecord(id, func(r *record) {
 		if r.Container == m.Actor.ID && r.Entered.IsZero() {
 			r.Entered = time.Unix(0, m.TimeNano).UTC()
 		}

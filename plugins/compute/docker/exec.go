@@ -38,6 +38,7 @@ func (t *target) Exec(
 		return 0, err
 	}
 	defer t.readSoon(e.container)
+	defer t.comparisons.expire(e.container)
 	defer e.Close()
 
 	ctx, cancel := context.WithCancel(ctx)

@@ -72,13 +72,10 @@ func (t *target) fingerprint(ctx context.Context, c found, rec record) (string, 
 		changes = append(began.differences(&e), changes...)
 		e.Network = began.Network
 	}
-	files, err := t.fileChanges(ctx, c, rec)
-	if err != nil {
-		return "", nil, err
-	}
-	changes = append(changes, files...)
+	files := t.compareFiles(ctx, c, rec)
+	changes = append(changes, files.changes...)
 	if began != nil && len(changes) == 0 {
-		return began.Fingerprint, &sdk.Drift{}, nil
+		return began.Fingerprint, &sdk.Drift{Unknown: files.unknown}, nil
 	}
 	if len(changes) > 0 {
 		t.logger.Warn("an instance has drifted", "instance", rec.ID, "changes", strings.Join(changes, "; "))
@@ -88,7 +85,7 @@ func (t *target) fingerprint(ctx context.Context, c found, rec record) (string, 
 	if began == nil {
 		return digest, nil, err // without a record there is nothing to compare with
 	}
-	return digest, &sdk.Drift{Changes: changes}, err
+	return digest, &sdk.Drift{Changes: changes, Unknown: files.unknown}, err
 }
 
 func (e *definition) digest() (string, error) {

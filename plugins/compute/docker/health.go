@@ -3,11 +3,13 @@ package docker
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/moby/moby/api/pkg/stdcopy"
+	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/client"
 
 	"github.com/instarhq/instar/sdk"
@@ -87,6 +89,7 @@ func (t *target) RunHealthCommand(
 	}
 	run, isNew := t.checks.join(c.ID, command)
 	if isNew {
+		t.recordCheck(spec.ID, command)
 		t.Calls.Go(func() {
 			defer close(run.ended)
 			started := sync.OnceFunc(func() { close(run.started) })
@@ -95,6 +98,26 @@ func (t *target) RunHealthCommand(
 		})
 	}
 	return t.awaitHealthRun(ctx, run, timeout)
+}
+
+// recordCheck saves a health command before it runs, because the next process of the driver reads its events, too.
+func (t *target) recordCheck(id string, command []string) {
+	sum := commandSum(strings.Join(command, " "))
+	if r, err := t.readRecord(id); err != nil || slices.Contains(r.Checks, sum) {
+		return
+	}
+	if err := t.changeRecord(id, func(r *record) { r.Checks = append(r.Checks, sum) }); err != nil {
+		t.logger.Warn("cannot record a health command", "instance", id, "error", err)
+	}
+}
+
+// commandSum identifies a command as the engine's events have it. It may contain a password.
+func commandSum(command string) string { return sumOf([]byte(strings.TrimSpace(command))) }
+
+// mayBeCheck reports whether an event may be that of a health command. The end of a command does not name it.
+func mayBeCheck(m events.Message, checks []string) bool {
+	action, command, _ := strings.Cut(string(m.Action), ":")
+	return action == "exec_die" && len(checks) > 0 || slices.Contains(checks, commandSum(command))
 }
 
 // awaitHealthRun waits for a command. The time that the engine needs to accept it does not count.

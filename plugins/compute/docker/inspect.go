@@ -138,7 +138,7 @@ func firstTyped(errs []error) error {
 
 // readInstance reads one container as an instance. It returns nil if the container has just been removed.
 func (t *target) readInstance(ctx context.Context, container string) (*sdk.Instance, error) {
-	c, err := t.inspect(ctx, container)
+	c, err := t.inspectSoon(ctx, container)
 	if sdk.CodeOf(err) == sdk.CodeNotFound {
 		return nil, nil //nolint:nilnil // a removed container is not an error
 	}

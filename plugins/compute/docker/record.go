@@ -38,6 +38,8 @@ type record struct {
 	Made      *initialState     `json:"made,omitempty"` // nil in records of earlier versions, until the container is read
 	// Entered is when a command was first run in the container with exec, or a file was copied into it.
 	Entered time.Time `json:"entered,omitzero"`
+	// Checks has the commandSum of each health command. These do not count for Entered.
+	Checks []string `json:"checks,omitempty"`
 }
 
 // mountRecord describes a file that is mounted into an instance.

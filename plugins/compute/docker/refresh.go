@@ -207,7 +207,7 @@ func (r *refresher) retryLater(ctx context.Context, ids []string) {
 
 // refresh reads one container and publishes it if it has changed.
 func (t *target) refresh(ctx context.Context, container string) error {
-	c, err := t.inspect(ctx, container)
+	c, err := t.inspectSoon(ctx, container)
 	switch {
 	case sdk.CodeOf(err) == sdk.CodeNotFound:
 		t.publishGone(container)
@@ -264,6 +264,7 @@ func (t *target) publishGone(container string) {
 	delete(t.known, container)
 	t.knownMu.Unlock()
 	t.checks.forget(container)
+	t.comparisons.forget(container)
 	if was {
 		t.Watchers.Changed(destroyedInstance(before))
 	}

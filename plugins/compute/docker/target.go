@@ -32,23 +32,24 @@ type target struct {
 	dir    string // StateDir without symbolic links
 	logger hclog.Logger
 
-	engine     engine
-	secrets    *inmemory.Folder // nil if the machine has no file system in memory
-	connection *connection
-	refresher  atomic.Pointer[refresher] // of the latest connection
-	sessions   sessions
-	networks   projectNetworks
-	checks     healthCommands
-	copies     *blobs.Store
-	configs    sync.Map     // the ports and volumes of images in registries: ocispec.ImageConfig, by pinned name
-	copying    keyed.Mutex  // held while the copy of an image is made
-	pulls      keyed.Mutex  // one pull of an image at a time
-	holding    keyed.Mutex  // held while the hold or the pinRecord of an image is set or removed
-	images     sync.RWMutex // read-locked while an image is used, locked while unused images are removed
-	learning   sync.Mutex   // held while the engine's description is read
-	records    sync.Mutex   // held while a record is changed
-	publishing keyed.Mutex  // held while ports of port_range are chosen
-	filling    keyed.Mutex  // while volumes get the files of an image
+	engine      engine
+	secrets     *inmemory.Folder // nil if the machine has no file system in memory
+	connection  *connection
+	refresher   atomic.Pointer[refresher] // of the latest connection
+	sessions    sessions
+	networks    projectNetworks
+	checks      healthCommands
+	comparisons comparisons
+	copies      *blobs.Store
+	configs     sync.Map     // the ports and volumes of images in registries: ocispec.ImageConfig, by pinned name
+	copying     keyed.Mutex  // held while the copy of an image is made
+	pulls       keyed.Mutex  // one pull of an image at a time
+	holding     keyed.Mutex  // held while the hold or the pinRecord of an image is set or removed
+	images      sync.RWMutex // read-locked while an image is used, locked while unused images are removed
+	learning    sync.Mutex   // held while the engine's description is read
+	records     sync.Mutex   // held while a record is changed
+	publishing  keyed.Mutex  // held while ports of port_range are chosen
+	filling     keyed.Mutex  // while volumes get the files of an image
 
 	mu     sync.RWMutex
 	config targetConfig
