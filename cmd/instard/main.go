@@ -35,12 +35,14 @@ func main() {
 // runDaemon runs the daemon until it stops. After a restore it starts again with the new state.
 func runDaemon(c *cli.Context) error {
 	defer unit.limitStart(startPatience).Stop()
+	hangups := catchHangups()
 	config, err := configure(c)
 	if err != nil {
 		unit.checkConfiguration(err)
 		return err
 	}
 	config.AwaitsMembership = func() { unit.report("waiting for `instar cluster init` or `instar cluster join`") }
+	go hangups.serve(config.Logger)
 	systemd.Prepare(config.Logger)
 	for {
 		err := runOnce(c, config)
