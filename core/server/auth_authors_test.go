@@ -29,6 +29,10 @@ func TestAuthorsAndReasonsNeedTheAuditLog(t *testing.T) {
 			Format: 1, Service: "blog", Task: core.SessionTask, Run: "a", By: ann, Terminal: true,
 			Command: []string{"psql", why}, State: core.TaskWaiting,
 		})
+		state.TaskRuns.Put(tx, "blog/@exec/a", core.TaskRun{
+			Format: 1, Service: "blog", Task: core.ExecTask, Run: "a", By: ann, State: core.TaskWaiting,
+			Exec: &core.Exec{Command: []string{"mongosh", "-p", why}},
+		})
 		state.TaskRuns.Put(tx, "blog/x/x", core.TaskRun{
 			Format: 1, Service: "blog", Task: "x", Run: "x", Cancel: "cancelled by " + ann + ": " + why,
 		})

@@ -116,6 +116,9 @@ func hideAuthorFields(object map[string]any, caller string) {
 	if isSession, _ := object["terminal"].(bool); isSession {
 		object["command"] = []any{hidden}
 	}
+	if exec, isExec := object["exec"].(map[string]any); isExec {
+		exec["command"] = []any{hidden}
+	}
 }
 
 // hideOverride hides "PRINCIPAL: REASON" of an override in a decision of automatic scaling, which repeats it in its

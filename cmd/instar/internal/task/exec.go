@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"regexp"
 	"slices"
 	"syscall"
 
@@ -25,14 +26,14 @@ func (u commands) execCommand() *cli.Command {
 		Name: "exec", Usage: "run a command in a serving container", ArgsUsage: "SERVICE -- COMMAND…",
 		Description: "The command gets a terminal if both input and output are one. Otherwise all bytes pass unchanged.\n" +
 			"Afterwards the instance is checked for drift. The exit code is that of the command.\n" +
-			"The audit log records the user, the command and its exit code, not the input.\n" +
+			"The audit log records the user, the command with its arguments, and its exit code, not the input.\n" +
 			"Requires the role admin, or a token with -allow exec.\n\n" +
 			"Examples:\n  instar exec -user postgres db -- pg_dump -Fc shop > shop.dump\n" +
 			"  instar exec -user postgres db -- pg_restore -d shop < shop.dump",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "instance", Usage: "run in this `INSTANCE` of the service"},
 			&cli.StringFlag{Name: "user", Usage: "run as this `USER` of the container"},
-			&cli.BoolFlag{Name: "public", Usage: "run a command that seems to have a password, although viewers can read it"},
+			&cli.BoolFlag{Name: "public", Usage: "run a command that seems to have a password, although it is recorded"},
 			ui.ReasonFlag(),
 		},
 		Action: connect.Action(u.exec),
@@ -50,6 +51,9 @@ func (u commands) exec(c *cli.Context, api *client.Client) error {
 		return ui.Usage(passwordWarning, password).
 			WithHint("pass it as input, or use a variable of the container: sh -c '… $NAME'. If it is none: -public")
 	}
+	if !c.Bool("public") {
+		u.sayRecorded(args[2:])
+	}
 
 	last, err := u.connectExec(c, api, args[0], args[1:])
 	if err != nil {
@@ -60,6 +64,17 @@ func (u commands) exec(c *cli.Context, api *client.Client) error {
 		return ui.ExitWith(last.Exit.Code) // the command has printed its error
 	}
 	return nil
+}
+
+// mayBeSecretRE matches far more arguments than passwords.InCommand, so it never refuses a command.
+var mayBeSecretRE = regexp.MustCompile(`(?i)pass|pwd|secret|token|key|auth|identified|:\S+@|(^|\s)-[paw]`)
+
+// sayRecorded says that the audit log keeps arguments. Scripts hear that only if one may be a password, because their
+// output is otherwise that of the command.
+func (u commands) sayRecorded(arguments []string) {
+	if u.IsTerminal && len(arguments) > 0 || slices.ContainsFunc(arguments, mayBeSecretRE.MatchString) {
+		u.SayErr("note: the arguments are recorded in the audit log; pass passwords as input\n")
+	}
 }
 
 // connectExec runs a command with the terminal, or with standard input and output. It returns the last output.

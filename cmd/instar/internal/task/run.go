@@ -20,7 +20,7 @@ import (
 	"github.com/instarhq/instar/core/api/client"
 )
 
-const passwordWarning = "the command seems to have a password (%s); viewers can read it, and the audit log keeps it"
+const passwordWarning = "the command seems to have a password (%s); the audit log keeps it for ever"
 
 func (u commands) runCommand() *cli.Command {
 	return &cli.Command{
@@ -71,6 +71,8 @@ func (u commands) session(c *cli.Context, api *client.Client) error {
 	password := passwords.InCommand(args[1:])
 	if password != "" { // a refusal would break scripts
 		u.SayWarnings([]string{fmt.Sprintf(passwordWarning+". Change it, and pass the next one as input", password)})
+	} else {
+		u.sayRecorded(args[2:])
 	}
 	if len(run.Warnings) > 0 {
 		u.SayWarnings(run.Warnings)
