@@ -3,8 +3,10 @@ package daemon
 import (
 	"net/http"
 
+	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/server"
 	"github.com/instarhq/instar/core/server/listener"
+	"github.com/instarhq/instar/core/state"
 )
 
 // forwarding makes every member answer for the whole cluster.
@@ -13,6 +15,10 @@ func (d *Daemon) forwarding() *server.Forwarding {
 		Node: d.cfg.Node, Leader: d.leader, Send: d.passOn, Current: d.current,
 		Seq: func() uint64 { return d.state.View().Seq() }, Applied: d.state.Wait,
 		Heard: d.beats.client.Acknowledged, Explain: d.member.cluster.ExplainNoLeader,
+		Describe: func(name string) core.Node {
+			node, _ := state.Nodes.Get(d.state.View(), name)
+			return node
+		},
 	}
 }
 

@@ -35,6 +35,8 @@ type Forwarding struct {
 	Heard func() time.Time
 	// Explain returns an error with the reason why there is no leader, and advice.
 	Explain func(ctx context.Context) error
+	// Describe returns a node with its version.
+	Describe func(node string) core.Node
 
 	noLeader noLeader
 }
@@ -206,6 +208,9 @@ func (f *Forwarding) sendToLeader(r *http.Request, next http.Handler) (*buffered
 			return nil, core.Errorf(core.CodeTimeout, "the answer of the leader %q is incomplete: %w", leader, err)
 		}
 		out = &bufferedAnswer{status: resp.StatusCode, header: resp.Header, body: data}
+		if err := f.checkLeaderKnows(leader, r, out); err != nil {
+			return nil, err
+		}
 	}
 	if out.isNotLeader() {
 		return nil, core.Errorf(core.CodeNotLeader, "node %q is no longer the leader", leader)
