@@ -2,6 +2,7 @@ package rollout
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -258,7 +259,26 @@ func (p *planner) lastFailure(r *core.Rollout) *core.Failure {
 	if f := p.groupFailure(r.To); f != nil {
 		return f
 	}
-	return r.Failure
+	if r.Failure != nil {
+		return r.Failure
+	}
+	return p.uncreatedFailure(r.To)
+}
+
+// uncreatedFailure names an instance on which its driver still works, or is nil.
+func (p *planner) uncreatedFailure(revision int) *core.Failure {
+	g := p.group(revision)
+	for _, i := range slices.Concat(g.of(classLate), g.of(classStarting)) {
+		inst := &p.v.Instances[i]
+		where := inst.ID + " on " + inst.Node + ": "
+		switch {
+		case inst.Status.Fetch != nil:
+			return &core.Failure{Message: where + "its artifact is still being fetched"}
+		case inst.Status.Phase == core.InstanceCreating && !inst.Waits:
+			return &core.Failure{Message: where + "the driver " + inst.Driver + " has not created it yet"}
+		}
+	}
+	return nil
 }
 
 // groupFailure returns the first failure of an instance of a revision, or nil.

@@ -138,6 +138,7 @@ func (w *worker) createOnce(ctx context.Context) (sdk.Instance, error) {
 		return sdk.Instance{}, err
 	}
 	defer w.reportIfSlow(core.InstanceCreating)() // after the wait for other calls
+	defer w.reportWaits(ctx)()
 	made, err := driver.Create(ctx, spec)
 	if err != nil {
 		w.target.fetches.forget(spec.Artifact.Digest) // it may have been removed in the meantime

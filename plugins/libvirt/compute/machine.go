@@ -232,7 +232,7 @@ func (m *machine) instance(table *processTable) sdk.Instance {
 	case m.hasExited():
 		i.State, i.Exit = sdk.StateExited, m.exit()
 	case r.isCreating():
-		i.State = sdk.StateCreating
+		i.State, i.WaitsFor = sdk.StateCreating, m.waitsFor()
 	default:
 		i.State, i.Drift.Changes = sdk.StateRunning, m.drift()
 		processes := table.of(m)

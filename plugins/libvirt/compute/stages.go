@@ -46,6 +46,20 @@ func (m *machine) reportedStage() stage {
 	return stageNone
 }
 
+// waitsFor says what awaitGuest waits for.
+func (m *machine) waitsFor() string {
+	switch {
+	case !m.record.Started:
+		return "libvirt to start the guest"
+	case m.record.needsAddress():
+		return "the guest to get an address by DHCP"
+	case m.reportedStage() == stageNone:
+		return "the guest to mount its volumes and take its files or user_data: its image needs cloud-init, or must run " +
+			"the scripts of the disk cidata"
+	}
+	return "cloud-init to finish user_data in the guest"
+}
+
 // awaitGuest waits until a guest may get requests, or has ended.
 func (t *target) awaitGuest(ctx context.Context, m *machine) error {
 	if m.record.needsAddress() {
