@@ -142,12 +142,12 @@ release: ## publishes the version that is tagged, as a draft, signed with the ke
 	"$$(.ci/tool goreleaser)" release --clean
 
 release-snapshot: ## archives and packages of the working tree into dist/
-	"$$(.ci/tool goreleaser)" release --snapshot --clean $(UNSIGNED)
+	packaging/with-remote "$$(.ci/tool goreleaser)" release --snapshot --clean $(UNSIGNED)
 
 package: ## Debian and RPM packages for this machine's processor alone, into dist/
 	@mkdir -p build
 	@sed 's/goarch: .*/goarch: [$(shell $(GO) env GOARCH)]/; s/, darwin]/]/' .goreleaser.yml > build/goreleaser.yml
-	"$$(.ci/tool goreleaser)" release --snapshot --clean --skip archive --skip sbom $(UNSIGNED) --config build/goreleaser.yml
+	packaging/with-remote "$$(.ci/tool goreleaser)" release --snapshot --clean --skip archive --skip sbom $(UNSIGNED) --config build/goreleaser.yml
 
 require-sdk: ## after a change of sdk/ that is on main, and before a release: go.mod requires that sdk
 	packaging/require-sdk
