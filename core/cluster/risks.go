@@ -63,10 +63,10 @@ func memberRisks(m *core.MemberView, hasLeader bool, now time.Time, add addRisk)
 		add(core.ProblemMember, core.SeverityNotice, name, "", "%s is leaving: %s", name, m.Member.Reason)
 	case !m.Reachable && m.Status != nil && m.Status.Planned:
 		add(core.ProblemNodeDown, core.SeverityNotice, name, remedy, "%s is %s", name, m.Status.Text())
-	case !m.Reachable && m.Voter:
-		add(core.ProblemNodeDown, core.SeverityWarning, name, remedy, "voter %s cannot be reached%s", name, since(m))
+	case !m.Reachable && m.Status != nil && m.Status.State == core.NodeDown:
+		add(core.ProblemNodeDown, core.SeverityWarning, name, remedy, "node %s is down", name)
 	case !m.Reachable:
-		add(core.ProblemNodeDown, core.SeverityWarning, name, remedy, "%s cannot be reached%s", name, since(m))
+		add(core.ProblemNodeDown, core.SeverityWarning, name, remedy, "node %s cannot be reached", name)
 	case m.Lag > riskyLag:
 		add(core.ProblemMember, core.SeverityWarning, name, "", "%s is %d records behind", name, m.Lag)
 	}
@@ -102,13 +102,6 @@ func expiredRemedy(m *core.MemberView) string {
 	}
 	return "if the clocks are right: instar cluster remove " + m.Member.Name +
 		", and let it join again with an empty data directory"
-}
-
-func since(m *core.MemberView) string {
-	if m.Status == nil || m.Status.State == core.NodeReady {
-		return ""
-	}
-	return fmt.Sprintf(": %s since %s", m.Status.State, m.Status.Since.Format("2006-01-02 15:04:05"))
 }
 
 func quorumRisks(s *core.ClusterStatus, add addRisk) {

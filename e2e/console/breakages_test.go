@@ -66,7 +66,7 @@ var breakages = []struct {
 	},
 	{
 		"node", threeVoters, (*cluster).loseNode,
-		"voter n3 cannot be reached … no further voter may fail", "instar cluster remove n3",
+		"node n3 is down … no further voter may fail", "instar cluster remove n3",
 	},
 	{
 		"quorum", threeVoters, (*cluster).loseQuorum,

@@ -86,7 +86,7 @@ func (f *Feature) RenameVolume(ctx context.Context, meta core.Meta, id, to strin
 		state.Volumes.Put(tx, to, core.Volume{
 			Format: core.Format, Service: service, Name: name, Node: old.Node, Path: old.Path, Created: old.Created,
 			Number: before.Removed + 1, Removed: before.Removed, Former: &core.VolumeHistory{Names: former},
-			Adopts: state.EndedAdoption(&old),
+			Adopts: state.EndedAdoption(&old), Lost: old.Lost,
 		})
 		old.Removed, old.RenamedTo, old.Former = old.Number, to, nil
 		state.Volumes.Put(tx, id, old)

@@ -263,13 +263,16 @@ func (s *step) failOver(m *core.VolumeMove) {
 			Phase: core.InstanceGone, Updated: s.now,
 		})
 	}
+	snapshots := map[string]string{}
 	for _, service := range m.Services() {
 		s.failJobs(service, why)
-		s.abandonData(m, service)
+		snapshots[service] = s.abandonData(m, service)
 		s.recreateAddedVolumes(m, service)
 	}
 	for _, name := range m.Volumes {
-		state.Volumes.Put(s.tx, name.ID(), movedVolume(s.tx, m, name))
+		vol := movedVolume(s.tx, m, name)
+		s.addLoss(&vol, m, snapshots[name.Service])
+		state.Volumes.Put(s.tx, name.ID(), vol)
 	}
 	s.clearBackoff(m.Services())
 	s.deleteReports(m)
@@ -311,8 +314,9 @@ func (s *step) failJobs(service, why string) {
 	}
 }
 
-// abandonData adds the snapshot into which the former node puts the volumes of a service when it returns.
-func (s *step) abandonData(m *core.VolumeMove, service string) {
+// abandonData adds the snapshot into which the former node puts the volumes of a service when it returns. The id is
+// empty if there is none.
+func (s *step) abandonData(m *core.VolumeMove, service string) (id string) {
 	svc, _ := state.Services.Get(s.tx, service)
 	v := core.VolumeSnapshot{
 		Format: core.Format, Service: service, Name: freeSnapshotName(s.tx, service, s.now), Node: m.From,
@@ -325,9 +329,11 @@ func (s *step) abandonData(m *core.VolumeMove, service string) {
 		}
 	}
 	slices.SortFunc(v.Volumes, func(a, b core.VolumeCopy) int { return cmp.Compare(a.Name, b.Name) })
-	if len(v.Volumes) > 0 && !state.IsRemoved(s.tx, m.From) {
-		state.VolumeSnapshots.Put(s.tx, v.ID(), v)
+	if len(v.Volumes) == 0 || state.IsRemoved(s.tx, m.From) {
+		return ""
 	}
+	state.VolumeSnapshots.Put(s.tx, v.ID(), v)
+	return v.ID()
 }
 
 // deleteReports deletes what the nodes of copies have reported for a failover.

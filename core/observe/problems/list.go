@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy"
@@ -19,19 +20,26 @@ type List struct {
 
 	shared []core.Risk // of the cluster and its nodes, which every caller may read
 	others []core.Risk
+	view   *state.View
+	now    time.Time
 }
 
-// For returns the problems that a caller may read, worst first. Those of nodes are before those of services, which they
-// often cause.
+// For returns the problems that a caller may read, worst first, with their causes.
 func (l List) For(caller route.Reader) []core.Risk {
+	out := l.readable(caller)
+	l.addCauses(out)
+	return out
+}
+
+func (l List) readable(caller route.Reader) []core.Risk {
 	out := append([]core.Risk{}, l.shared...)
 	out = append(out, route.Readable(caller, l.others)...)
 	core.SortRisks(out)
 	return out
 }
 
-// All returns all problems, worst first.
-func (l List) All() []core.Risk { return l.For(route.Reader{}) }
+// All returns all problems, worst first. They have no causes, because callers with limited reads get them as events.
+func (l List) All() []core.Risk { return l.readable(route.Reader{}) }
 
 // List finds all problems. It asks the other nodes, and waits for them for at most a second.
 func (f *Finder) List(ctx context.Context, v *state.View) List { return f.ListWith(ctx, v, nil) }
@@ -49,12 +57,12 @@ func (f *Finder) ListWith(ctx context.Context, v *state.View, members *core.Clus
 	}
 	group.Wait()
 
-	l := List{Addresses: members.Addresses}
+	l := List{Addresses: members.Addresses, view: v, now: f.Now()}
 	l.shared = slices.Concat(memberRisks(v, blocking, members.Risks), addressRisks(l.Addresses), usageRisks(reports),
 		nodeRisks(v))
 	if len(blocking) == 0 { // otherwise the state is old, and nothing can be done about its problems
 		l.others = slices.Concat(f.clockRisk(), f.inState(v), certificateFileRisks(v, reports, f.Now()),
-			requestRisks(v, reports), artifactRisks(v, reports), unread)
+			requestRisks(v, reports, l.now), artifactRisks(v, reports), unread)
 		l.others = append(l.others, unexplainedRisks(v, l.others, f.Steady())...)
 	}
 	addSince(v, l.shared)
@@ -76,6 +84,7 @@ func (f *Finder) inState(v *state.View) []core.Risk {
 	return slices.Concat(
 		recoveryRisks(v, f.LostSecrets(v)),
 		targets.Risks(v),
+		lostWriteRisks(v),
 		replicaRisks(v),
 		serviceRisks(v),
 		healthRisks(v, f.Steady()),
@@ -123,7 +132,7 @@ func Affecting(v *state.View, svc *core.Service, risks []core.Risk) []core.Risk 
 		}
 		return r.Code == core.ProblemNoLeader || r.Code == core.ProblemRecovery
 	}
-	return slices.DeleteFunc(risks, func(r core.Risk) bool { return !affects(&r) })
+	return keepWithCauses(risks, affects)
 }
 
 // activeSpec returns the spec of the revision that has the traffic; it is empty before the first switch.

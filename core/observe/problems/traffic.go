@@ -71,8 +71,14 @@ func certificateFileRisks(v *state.View, reports []hosts.Report, now time.Time) 
 	return out
 }
 
+// hasJustMoved reports whether the counted requests of a service may include the pause of a move or a failover.
+func hasJustMoved(v *state.View, service string, now time.Time) bool {
+	move, _ := state.VolumeMoveOf(v, service)
+	return move.State == core.VolumeFencing || move.IsResuming() || now.Sub(move.Resumed).Abs() < 2*hosts.RequestWindow
+}
+
 // requestRisks returns the services that answer many requests with errors, whatever their health checks say.
-func requestRisks(v *state.View, reports []hosts.Report) (out []core.Risk) {
+func requestRisks(v *state.View, reports []hosts.Report, now time.Time) (out []core.Risk) {
 	for name, svc := range state.Services.All(v) {
 		if svc.Count == 0 {
 			continue // it was stopped, so its routes must fail
@@ -83,9 +89,12 @@ func requestRisks(v *state.View, reports []hosts.Report) (out []core.Risk) {
 			total, failed = total+reports[i].Requests[name].Total, failed+reports[i].Requests[name].Failed
 		}
 		if failed >= minFailedRequests && failed >= total*minFailedShare {
+			hint := fmt.Sprintf("read `instar logs %s`; if a deploy has caused it: instar rollback %s", name, name)
+			if hasJustMoved(v, name, now) {
+				hint = "it had no instance while its data went to another node; this ends a minute after it serves again"
+			}
 			out = append(out, serviceRisk(name, core.ProblemRequestsFail, criticalIf(failed >= total*criticalFailedShare),
-				fmt.Sprintf("read `instar logs %s`; if a deploy has caused it: instar rollback %s", name, name),
-				"service %s: %.0f %% of the requests of the last minute got a 5xx answer, or none", name, 100*failed/total))
+				hint, "service %s: %.0f %% of the requests of the last minute got a 5xx answer, or none", name, 100*failed/total))
 		}
 	}
 	return out

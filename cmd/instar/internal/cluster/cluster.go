@@ -190,12 +190,10 @@ func (u commands) printCluster(s *core.ClusterStatus) error {
 	if err := t.Write(u.Out, u.Style); err != nil {
 		return err
 	}
-	for i, r := range s.Risks {
-		if i == 0 {
-			u.Say("\n")
-		}
-		u.PrintRisk(&r)
+	if len(s.Risks) > 0 {
+		u.Say("\n")
 	}
+	u.PrintRisks(s.Risks)
 	return nil
 }
 

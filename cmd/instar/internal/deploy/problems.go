@@ -48,9 +48,7 @@ func (u commands) check(c *cli.Context, risks []core.Risk) error {
 			return nil
 		}
 		u.Say("%s: %s: %s\n", counted[0].Severity, english.Count(len(counted), "problem"), strings.Join(codes, ", "))
-		for i := range counted {
-			u.PrintRisk(&counted[i])
-		}
+		u.PrintRisks(counted)
 		return nil
 	})
 	if err == nil && len(counted) > 0 {

@@ -160,9 +160,7 @@ type serviceStatus struct {
 }
 
 func (u commands) serviceDetail(c *cli.Context, api *client.Client, v *core.ServiceView, risks []core.Risk) error {
-	for i := range risks {
-		u.PrintRiskInFull(&risks[i])
-	}
+	u.PrintRisksInFull(risks)
 	u.printWaiting([]core.ServiceView{*v})
 	if len(risks) > 0 {
 		u.Say("\n")

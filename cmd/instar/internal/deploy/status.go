@@ -58,9 +58,7 @@ func (u commands) printStatus(s *core.Status) error {
 		leader = u.Style.Bad("none (no changes are possible)")
 	}
 	u.Say("%s %s   leader %s   instard %s   record %d\n", u.Style.Bold("cluster"), s.Origin, leader, s.Version, s.Seq)
-	for i := range s.Risks {
-		u.PrintRisk(&s.Risks[i])
-	}
+	u.PrintRisks(s.Risks)
 	for _, v := range s.Addresses {
 		u.Say("%s %s   %s   held by %s\n", u.Style.Bold("address"), v.Address.Name, v.Address.IP, holders(&v))
 	}
@@ -99,7 +97,11 @@ func (u commands) printWaiting(items []core.ServiceView) {
 
 // printTroubles prints the instances that are not healthy, unless a problem explains them.
 func (u commands) printTroubles(v *core.ServiceView, risks []core.Risk) {
-	if slices.ContainsFunc(risks, func(r core.Risk) bool { return r.Service == v.Service.Name && r.Cause != nil }) {
+	explains := func(r core.Risk) bool {
+		waitsForNode := r.Code == core.ProblemFailover || r.Code == core.ProblemWaitsForNode
+		return r.Service == v.Service.Name && (r.Cause != nil || waitsForNode)
+	}
+	if slices.ContainsFunc(risks, explains) {
 		return
 	}
 	for _, t := range v.Troubles[:min(5, len(v.Troubles))] {

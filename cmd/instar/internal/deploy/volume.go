@@ -46,6 +46,7 @@ func (u commands) volumeCommand() *cli.Command {
 				Action: connect.Action(u.volumeRename),
 			},
 			u.volumeSnapshotCommand(), u.volumeRestoreCommand(), u.volumeMoveCommand(), u.volumeFailoverCommand(),
+			u.volumeAcceptLossCommand(),
 			u.volumeVerifyCommand(),
 		},
 	}

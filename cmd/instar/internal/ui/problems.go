@@ -11,13 +11,10 @@ import (
 const briefLines = 3
 
 // PrintRisk prints a problem for a list of all problems. A notice without a cause takes one line.
-func (u *UI) PrintRisk(r *core.Risk) { u.printRisk(r, briefLines) }
-
-// PrintRiskInFull prints a problem with all the output that it has.
-func (u *UI) PrintRiskInFull(r *core.Risk) { u.printRisk(r, 0) }
+func (u *UI) PrintRisk(r *core.Risk) { u.printRisk(r, "", briefLines) }
 
 // printRisk prints at most maxLines of a program's output; 0: all.
-func (u *UI) printRisk(r *core.Risk, maxLines int) {
+func (u *UI) printRisk(r *core.Risk, indent string, maxLines int) {
 	mark := u.Style.Faint("·")
 	switch r.Severity {
 	case core.SeverityCritical:
@@ -25,7 +22,7 @@ func (u *UI) printRisk(r *core.Risk, maxLines int) {
 	case core.SeverityWarning:
 		mark = u.Style.Warn("!")
 	}
-	u.Say("%s %s", mark, table.Clean(r.Message))
+	u.Say("%s%s %s", indent, mark, table.Clean(r.Message))
 	if r.Severity == core.SeverityNotice && r.Cause == nil && r.Hint != "" {
 		u.Say(" %s\n", u.Style.Faint("("+table.Clean(r.Hint)+")"))
 		return
@@ -36,7 +33,7 @@ func (u *UI) printRisk(r *core.Risk, maxLines int) {
 	u.Say("\n")
 	detail := func(label, text string) {
 		if text != "" {
-			u.Say("  %s %s\n", u.Style.Faint(label), table.Clean(text))
+			u.Say("%s  %s %s\n", indent, u.Style.Faint(label), table.Clean(text))
 		}
 	}
 	if r.Cause != nil {

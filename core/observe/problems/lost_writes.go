@@ -1,0 +1,69 @@
+package problems
+
+import (
+	"fmt"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/state"
+)
+
+// lostWriteRisks returns a warning for each service and failover whose loss no operator has accepted. The loss of an
+// operator's own failover is a notice while its node is down.
+func lostWriteRisks(v *state.View) (out []core.Risk) {
+	named := map[string]bool{}
+	add := func(service string, loss *core.VolumeLoss, severity core.Severity, hint string) {
+		r := serviceRisk(service, core.ProblemWritesLost, severity, hint,
+			"service %s has failed over from %s to %s, and lost %s", service, loss.From, loss.To, loss.Text())
+		r.Node, r.Subject, r.Since = loss.From, loss.Move, loss.Ended
+		if !named[r.Key()] {
+			out, named[r.Key()] = append(out, r), true
+		}
+	}
+
+	for _, vol := range state.Volumes.All(v) {
+		if !vol.Exists() {
+			continue
+		}
+		for _, loss := range vol.Losses() {
+			add(vol.Service, &loss, core.SeverityWarning,
+				whereWritesAre(v, &loss)+". To go on without them: `instar volume accept-loss "+vol.Service+"`")
+		}
+	}
+
+	for _, m := range state.VolumeMoves.All(v) {
+		isAccepted := m.State == core.VolumeMoved && m.Failover != nil && m.Failover.Confirmed
+		node, _ := state.NodeStatuses.Get(v, m.From)
+		isAway := node.State == core.NodeDown || node.State == core.NodeUnreachable
+		if isAccepted && isAway && isAbandonedBy(v, &m) {
+			loss := core.VolumeLoss{Move: m.Name, From: m.From, To: m.To, Ended: m.Ended, Failover: *m.Failover}
+			add(m.Service, &loss, core.SeverityNotice, "an operator has accepted that; they are on the disk of "+m.From)
+		}
+	}
+	return out
+}
+
+// isAbandonedBy reports whether the former node of a failover is a member that has not returned since.
+func isAbandonedBy(v *state.View, m *core.VolumeMove) bool {
+	for _, s := range state.VolumeSnapshots.By(v, state.ByService, m.Service) {
+		if s.State == core.VolumeAbandoned && s.Node == m.From {
+			return !state.IsRemoved(v, m.From)
+		}
+	}
+	return false
+}
+
+func whereWritesAre(v *state.View, loss *core.VolumeLoss) string {
+	s, exists := state.VolumeSnapshots.Get(v, loss.Snapshot)
+	switch s = state.WithLoss(v, s); {
+	case loss.Snapshot == "" || state.IsRemoved(v, loss.From):
+		return "they are only on the disk of " + loss.From + ", which was removed from the cluster"
+	case !exists || s.State == core.VolumeRemoving:
+		return "they were in snapshot " + loss.Snapshot + ", which was removed"
+	case s.State == core.VolumeAbandoned:
+		return fmt.Sprintf("they are on the disk of %s, which keeps them as snapshot %s when it returns", s.Node, s.Name)
+	case s.State == core.VolumeSaved:
+		return fmt.Sprintf("they are in snapshot %s on %s; `instar volume restore %s %[1]s` brings them back, and sets "+
+			"all later writes aside", s.Name, s.Node, s.Service)
+	}
+	return fmt.Sprintf("node %s does not have them: %s", s.Node, s.Failure)
+}
