@@ -148,6 +148,7 @@ func (s *step) advanceRestore(r *core.VolumeRestore) {
 	}
 	if r.State == core.VolumeRestored {
 		s.clearBackoff(state.VolumeGroup(s.tx, s.service)) // instances have failed with other data, or without any
+		s.endRestoredLosses(r)
 	}
 	state.VolumeRestores.Put(s.tx, s.service, *r)
 	s.tx.Describe(stateVerbs[r.State], reason)
