@@ -178,6 +178,9 @@ type VolumeView struct {
 	// Replication is set if the volume should have copies, and Copies are those on other nodes.
 	Replication *Replication        `json:"replication,omitempty"`
 	Copies      []VolumeReplicaView `json:"copies,omitempty"`
+	// LastBackup is the moment of its newest data in the repository; zero: there is none.
+	LastBackup time.Time  `json:"last_backup,omitzero"`
+	LastDrill  *LastDrill `json:"last_drill,omitempty"` // of its service; nil: none
 }
 
 // VolumeSnapshot is a copy of volumes of one service, all from the same moment. It is stored on the node of the

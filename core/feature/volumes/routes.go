@@ -227,6 +227,10 @@ func (f *Feature) failoverRoutes() []route.Route {
 func volumeView(r state.Reader, vol core.Volume) core.VolumeView {
 	view := state.VolumeView(r, vol)
 	view.SnapshotReplaces = whySnapshotReplaces(r, &view)
+	view.LastBackup = state.LastBackup(r, &vol)
+	if drill, has := state.LastDrill(r, vol.Service); has && !view.LastBackup.IsZero() {
+		view.LastDrill = &drill
+	}
 	return view
 }
 
