@@ -25,6 +25,7 @@ func TestDamagedCopy(t *testing.T) {
 		"move on ext4":  func(r *harness.Replicated) { movesToDamagedCopy(r, "ext4") },
 		"move on btrfs": func(r *harness.Replicated) { movesToDamagedCopy(r, "btrfs") },
 		"verify":        verifiesManyFiles,
+		"restarts":      reportsAfterRestarts,
 	})
 }
 
@@ -98,6 +99,43 @@ func movesToDamagedCopy(r *harness.Replicated, system string) {
 	r.Says("has differed", "status")
 	r.Says("last verified", "volume", "show", "db/data")
 	r.T.Log(out)
+}
+
+// reportsAfterRestarts damages each side before its instard restarts, after which the rounds read all files.
+func reportsAfterRestarts(r *harness.Replicated) {
+	mountEverywhere(r, "ext4")
+	r.Deploy(frequent)
+	r.StartClerks()
+	home, holder := fillWithInvoices(r, 3)
+	restart := func(i int) {
+		harness.FailOn(r.T, r.Nodes[i].Kill())
+		harness.FailOn(r.T, os.WriteFile(r.Volumes(home, "db/data/1/invoices/new-"+r.Names[i]), nil, 0o600))
+		harness.FailOn(r.T, r.Nodes[i].StartAgain(r.Ctx))
+	}
+
+	changeOneByte(r, holder, "1")
+	restart(holder)
+	r.Says(`"db/data/invoices/1" has other content`, "status")
+	for range 3 {
+		r.AwaitCopies()
+	}
+	wantInvoice(r, r.Volumes(holder, "db/data/.replica/*/invoices/1"), 2, goodInvoice)
+	wantInvoice(r, r.Volumes(holder, ".differing/db/*/db/data/invoices/*"), 1, badInvoice)
+
+	rot(r, r.Volumes(home, "db/data/1/invoices/2"))
+	restart(home)
+	r.Says(`"db/data/invoices/2" has other content`, "status")
+	wantInvoice(r, r.Volumes(holder, ".differing/db/*/db/data/invoices/2"), 1, goodInvoice)
+}
+
+// rot changes an invoice in the disk image of the test, below its file system, so that no time changes.
+func rot(r *harness.Replicated, path string) {
+	harness.Execute(r.T, "sh", "-ec", `
+		device=$(findmnt -no SOURCE -T "$1" | grep -o '^/dev/loop[0-9]*')
+		sector=$(filefrag -sv -b512 "$1" | awk '$1 == "0:" { print $4 + 0 }')
+		printf %s "$2" | dd of="$(losetup -nO BACK-FILE "$device")" seek="$sector" conv=notrunc,nocreat
+		dd if="$1" iflag=nocache count=0`, "-", path, badInvoice)
+	wantInvoice(r, path, 1, badInvoice)
 }
 
 // verifiesManyFiles damages a copy whose rounds visit only what the volume's programs change.

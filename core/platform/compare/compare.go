@@ -24,6 +24,9 @@ type Entry struct {
 	// Since is a time from which this path has had this State. It never proves that two entries are equal: it only tells
 	// damage from a change that a copy cannot have yet.
 	Since time.Time
+	// InodeSince is Since without regard to the directories above, which may have been renamed.
+	InodeSince time.Time
+	Modified   int64 // the mtime in nanoseconds
 }
 
 // State is what a copy must have. That of a missing entry is zero.
@@ -37,6 +40,11 @@ type State struct {
 type Stamp struct {
 	Device, Inode uint64 // the device of the root is 0
 	Changed, Size int64
+}
+
+// changedAt notes a time at which the inode may have changed.
+func (e *Entry) changedAt(t time.Time) {
+	e.Since, e.InodeSince = later(e.Since, t), later(e.InodeSince, t)
 }
 
 // Exists reports whether the tree has the entry, or may have it.

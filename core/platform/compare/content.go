@@ -64,7 +64,8 @@ func (l *lister) describeFile(ctx context.Context, dir int, name string, stat *u
 		return nil
 	}
 	if first, isKnown := l.linked[e.Stamp]; isKnown {
-		e.State, e.Link, e.Since = first.State, first.Path, later(e.Since, first.Since)
+		e.State, e.Link = first.State, first.Path
+		e.changedAt(first.InodeSince)
 		return nil
 	}
 
@@ -109,7 +110,7 @@ func (l *lister) readFile(ctx context.Context, dir int, name string, e *Entry) e
 	if wasAtRest && l.stampOf(&stat) == e.Stamp {
 		l.Sums.keep(e)
 	} else {
-		e.Since = later(e.Since, time.Now())
+		e.changedAt(time.Now())
 	}
 	return nil
 }

@@ -157,14 +157,14 @@ func (l *lister) visitDirectory(ctx context.Context, parent int, name string, e 
 
 // describe adds the facts of an inode to an entry.
 func (l *lister) describe(stat *unix.Stat_t, e *Entry) {
-	e.Mode, e.Stamp = stat.Mode, l.stampOf(stat)
+	e.Mode, e.Stamp, e.Modified = stat.Mode, l.stampOf(stat), stat.Mtim.Nano()
 	if e.IsFile() {
 		e.Size = stat.Size
 	}
 	if !l.Unprivileged {
 		e.User, e.Group = stat.Uid, stat.Gid
 	}
-	e.Since = later(e.Since, l.lastChange(stat))
+	e.changedAt(l.lastChange(stat))
 }
 
 func (l *lister) stampOf(stat *unix.Stat_t) Stamp {

@@ -81,7 +81,7 @@ func Remote(conn net.Conn, scope Scope, progress func(bytes int64)) Listing {
 			received := time.Now()
 			progress(got.Bytes)
 			for _, e := range got.Entries {
-				e.Since = received.Add(e.Since.Sub(got.Sent))
+				e.Since, e.InodeSince = received.Add(e.Since.Sub(got.Sent)), received.Add(e.InodeSince.Sub(got.Sent))
 				if err := emit(e); err != nil {
 					return err
 				}

@@ -38,8 +38,17 @@ type Held struct {
 	// then. Since level 11.
 	Identities map[string]string `json:"identities,omitempty"`
 	Generation uint64            `json:"generation,omitempty"`
+	// Rounds has, by slot, the round of rsync that has last written it, if that has ended. Since level 12.
+	Rounds map[string]Round `json:"rounds,omitempty"`
 	// IsUnreadable: the file is damaged, so any slot may be the whole one.
 	IsUnreadable bool `json:"-"`
+}
+
+// Round says which changes of the volumes a slot must have.
+type Round struct {
+	Origin string    `json:"origin"` // changes when the directories of the volumes are replaced, as by a restore
+	Began  time.Time `json:"began"`  // by the source's clock, like the times of its files
+	Ended  time.Time `json:"ended"`  // by this node's clock
 }
 
 // Slots is a private directory with versions of one volume: directories, or read-only snapshots of btrfs.

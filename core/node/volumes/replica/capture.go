@@ -65,7 +65,7 @@ func (j *captureJob) run(ctx context.Context, asked *request) (err error) {
 	if after, _ := j.restores(); after != before {
 		return errRestoring
 	}
-	return j.identify()
+	return j.identify(before)
 }
 
 // capture takes snapshots if their streams would have everything, and otherwise refreshes mirrors.
@@ -100,7 +100,7 @@ func (j *captureJob) needsMirror(v capturedVolume) bool {
 }
 
 // identify notes which directories were captured. It comes last, so that it sees one that was replaced meanwhile.
-func (j *captureJob) identify() error {
+func (j *captureJob) identify(restores uint64) error {
 	j.result.identities = map[string]string{}
 	for i, v := range j.replica.Volumes {
 		identity, err := j.cfg.Dir.Identity(j.volumes[i].dir)
@@ -109,6 +109,7 @@ func (j *captureJob) identify() error {
 		}
 		j.result.identities[v.ID()] = identity
 	}
+	j.result.origin = fmt.Sprintln(j.replica.Volumes, j.result.identities, restores)
 	return nil
 }
 
@@ -186,9 +187,12 @@ func (j *captureJob) refreshMirrors(ctx context.Context) error {
 		if mirrors[v.slots] == nil || mirrors[v.slots].From != v.dir {
 			j.source.dropMirror(v.slots)
 			mirrors[v.slots] = &volumedir.Mirror{From: v.dir, To: v.slots.Path(mirrorSlot)}
+			j.source.renewed[j.replica.Node] = j.result.round
 		}
 		mirrors[v.slots].WatchFrom = j.watchFrom()
 	}
+	j.result.mirrors = j.source.renewed[j.replica.Node]
+
 	ahead := func(ctx context.Context, v capturedVolume) error { return mirrors[v.slots].CopyAhead(ctx) }
 	err := j.forEach(ctx, ahead)
 	if err == nil && time.Since(j.result.taken) > longPass {

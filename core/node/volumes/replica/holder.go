@@ -42,6 +42,7 @@ type holder struct {
 	rounds    sync.Mutex                // held during a round; guards the fields of this paragraph
 	marks     map[string]volumedir.Mark // by directory, for those that a whole transfer has written
 	walked    map[string]time.Time      // by directory: when rsync last ended there
+	mirrors   string                    // as the source named them at the last precheck
 	repairs   repairs
 	isStopped bool
 	failures  int // of btrfs receive, in a row

@@ -58,6 +58,11 @@ type answer struct {
 	// Identities has those of the directories, by volume. Missing: the node lacks the directory. Since level 11.
 	Identities map[string]string `json:"identities,omitempty"`
 	Missing    bool              `json:"missing,omitempty"`
+	// Began and Origin are those of a volumedir.Round. Mirrors changes when the source has read all files again; it is
+	// empty for btrfs. Since level 12.
+	Began   time.Time `json:"began,omitzero"`
+	Origin  string    `json:"origin,omitempty"`
+	Mirrors string    `json:"mirrors,omitempty"`
 }
 
 // open sends a request, and returns the connection after the answer. It is closed when ctx ends.

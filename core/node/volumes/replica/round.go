@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"time"
 
@@ -69,8 +70,22 @@ func (h *holder) pull(ctx context.Context, before *volumedir.Held) (volumedir.He
 		return h.pull(ctx, before)
 	}
 
+	check := h.newPrecheck(before, began, &got)
+	if err := check.afterRestart(ctx, got.Mirrors); err != nil {
+		return volumedir.Held{}, err
+	}
+	if err := h.forgetRound(before, spareSlot(before.Slot)); err != nil {
+		return volumedir.Held{}, err
+	}
+	return h.pullCaptured(ctx, &asked, &got, before, check)
+}
+
+// pullCaptured is the part of pull that writes.
+func (h *holder) pullCaptured(ctx context.Context, asked *request, got *answer, before *volumedir.Held,
+	check *precheck,
+) (volumedir.Held, error) {
 	next := volumedir.Held{
-		Service: asked.Service, Volumes: asked.Volumes, Slot: spareSlot(before.Slot), Taken: began.Add(got.After),
+		Service: asked.Service, Volumes: asked.Volumes, Slot: spareSlot(before.Slot), Taken: check.asked.Add(got.After),
 		Method: got.Method, Identities: got.Identities, Generation: state.Generation(h.view()),
 	}
 	if got.Method == byBtrfs {
@@ -78,18 +93,23 @@ func (h *holder) pull(ctx context.Context, before *volumedir.Held) (volumedir.He
 	}
 	for i, v := range asked.Volumes {
 		asked.Ask, asked.Volume = askData, i
-		err := h.pullVolume(ctx, &asked, before.Slot, &next, got.Bytes[i])
+		err := h.pullVolume(ctx, asked, before.Slot, &next, got.Bytes[i], check)
 		if err != nil {
 			return volumedir.Held{}, fmt.Errorf("volume %s: %w", v.ID(), err)
 		}
 	}
 	asked.Ask = askEnd
-	_, err = h.ask(ctx, h.replica.Source, &asked)
+	_, err := h.ask(ctx, h.replica.Source, asked)
 	if err != nil {
 		return volumedir.Held{}, err
 	}
 	if got.Method == byBtrfs {
 		h.failures = 0
+	}
+
+	if got.Mirrors != "" {
+		next.Rounds = map[string]volumedir.Round{next.Slot: {Origin: got.Origin, Began: got.Began, Ended: time.Now()}}
+		maps.Copy(next.Rounds, before.Rounds)
 	}
 	err = h.cfg.Dir.WriteHeld(&next)
 	if err != nil && h.cfg.Dir.ReadHeld(next.Service).Slot != next.Slot { // the file decides which slot is whole
@@ -128,7 +148,9 @@ func (h *holder) prepare(ctx context.Context, before *volumedir.Held) (request, 
 }
 
 // pullVolume writes one volume into the slot of next, and syncs it.
-func (h *holder) pullVolume(ctx context.Context, asked *request, whole string, next *volumedir.Held, size int64) error {
+func (h *holder) pullVolume(ctx context.Context, asked *request, whole string, next *volumedir.Held, size int64,
+	check *precheck,
+) error {
 	slots := h.cfg.Dir.ReplicaSlots(asked.Volumes[asked.Volume])
 	to := slots.Path(next.Slot)
 	if err := slots.KeepOnly(ctx, h.withPinned(whole, next.Slot)...); err != nil {
@@ -177,6 +199,14 @@ func (h *holder) pullVolume(ctx context.Context, asked *request, whole string, n
 		return errors.Join(err, slots.Sync())
 	}
 
+	isDamaged, err := check.beforeWalk(ctx, asked.Volumes[asked.Volume], to)
+	if err != nil {
+		return err
+	}
+	if isDamaged {
+		since = volumedir.Mark{}
+	}
+
 	if !slots.Has(next.Slot) && slots.Has(whole) {
 		since = h.marks[slots.Path(whole)]
 		err := slots.Copy(ctx, whole, next.Slot)
@@ -185,7 +215,6 @@ func (h *holder) pullVolume(ctx context.Context, asked *request, whole string, n
 		}
 	}
 
-	h.checkBeforeWalk(ctx, asked.Volumes[asked.Volume], to)
 	mark, err := transfer.PullBlocks(ctx, dial, to, since)
 	if err == nil {
 		h.marks[to], h.walked[to] = mark, time.Now()

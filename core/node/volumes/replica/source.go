@@ -37,9 +37,10 @@ var roundName = regexp.MustCompile(`^[A-Z2-7]{26,64}$`)
 
 // source captures the volumes of one service for its holders.
 type source struct {
-	capturing sync.Mutex // guards the following three fields
+	capturing sync.Mutex // guards the following four fields
 	notBefore time.Time  // of the next freeze
 	mirrors   map[volumedir.Slots]*volumedir.Mirror
+	renewed   map[string]string // by holder: the last round that has begun a mirror
 	searched  map[string]uint64 // by the directory of a volume: the generation for btrfs.FindNoCOW
 
 	captures map[string]capture // the last one of each holder; guarded by Node.mu
@@ -71,12 +72,13 @@ func (n *Node) dropDeletedMirrors() {
 
 // capture is one instant of all volumes.
 type capture struct {
-	round, method string
-	parent        string // the round of which both nodes have snapshots; empty: none
-	taken         time.Time
-	bytes         []int64
-	journals      []volumedir.Journal // of the mirrors
-	identities    map[string]string   // of the directories, by volume
+	round, method   string
+	parent          string // the round of which both nodes have snapshots; empty: none
+	taken           time.Time
+	bytes           []int64
+	journals        []volumedir.Journal // of the mirrors
+	identities      map[string]string   // of the directories, by volume
+	origin, mirrors string              // as in an answer
 }
 
 func (c *capture) slot() string {
@@ -92,6 +94,7 @@ func (n *Node) sourceOf(service string) *source {
 	if n.sources[service] == nil {
 		n.sources[service] = &source{
 			mirrors: map[volumedir.Slots]*volumedir.Mirror{}, searched: map[string]uint64{}, captures: map[string]capture{},
+			renewed: map[string]string{},
 		}
 	}
 	return n.sources[service]
@@ -127,6 +130,7 @@ func (n *Node) Serve(ctx context.Context, conn net.Conn, peer string) error {
 	}
 	err = message.Write(conn, answer{
 		Method: c.method, After: c.taken.Sub(began), Bytes: c.bytes, Identities: c.identities,
+		Began: began, Origin: c.origin, Mirrors: c.mirrors,
 	})
 	if err != nil || asked.Ask != askData {
 		return err

@@ -272,30 +272,3 @@ func (h *holder) withPinned(slots ...string) []string {
 	defer h.facts.Unlock()
 	return slices.AppendSeq(slots, maps.Values(h.pinned))
 }
-
-// checkBeforeWalk looks for the damage that rsync is about to repair without a word, such as a deleted file. It asks
-// the source only if something has changed in a slot since rsync last walked it. The caller holds h.rounds.
-func (h *holder) checkBeforeWalk(ctx context.Context, name core.VolumeName, dir string) {
-	walked, isKnown := h.walked[dir]
-	if !isKnown || h.repairs.rounds > 0 || !h.mayPull() {
-		return
-	}
-
-	isTouched, names := false, compare.Scope{SkipContents: true}
-	_ = compare.Tree{Dir: dir, Scope: names}.List(ctx, func(e compare.Entry) error { // only ctx ends it
-		isTouched = isTouched || e.Stamp.Changed > walked.UnixNano()
-		return nil
-	})
-	if !isTouched {
-		return
-	}
-
-	v := h.newVerification(reading{}, name, &core.VolumeComparison{})
-	err := v.read(ctx, names, nil)
-	if err == nil {
-		err = v.confirm(ctx)
-	}
-	if err != nil { // a source below level 12 refuses
-		h.cfg.Logger.Debug("cannot look for damage before a round", "service", h.replica.Service, "error", err)
-	}
-}
