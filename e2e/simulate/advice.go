@@ -155,7 +155,8 @@ func isWantedDatabase(v core.ServiceView) bool {
 func problemsText(status *core.Status, order string) string {
 	var texts []string
 	for _, r := range status.Risks {
-		if r.Code == core.ProblemDataSetAside { // an offer, also while the service is only starting
+		// These are offers, also while the service is only starting.
+		if r.Code == core.ProblemDataSetAside || r.Code == core.ProblemWritesLost {
 			continue
 		}
 		if r.Cause != nil {

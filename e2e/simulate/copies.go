@@ -123,7 +123,7 @@ func (p *player) readFailovers(ctx context.Context, at int) {
 				continue
 			}
 			if m.Failover != nil && m.State == core.VolumeMoved {
-				p.judge.failovers[m.Name] = failover{m.Failover.Taken, m.Ended}
+				p.judge.failovers[m.Name] = failover{realTime(m.Failover.Taken), realTime(m.Ended), !m.Failover.Confirmed}
 			}
 		}
 	}
@@ -145,6 +145,7 @@ func (p *player) judgeClaim(ctx context.Context, typed Step, r result) error {
 		return nil
 	}
 	after, err := time.Parse(time.DateTime, said[1])
+	after = realTime(after)
 	if move := p.volumeOf(ctx, db).Move; move != nil && move.Ended.After(after) {
 		p.judge.announced[move.Name] = after
 	}

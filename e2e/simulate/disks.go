@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/instarhq/instar/sdk/kit/durable"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
@@ -47,9 +46,7 @@ func (w *world) survey(ctx context.Context) []place {
 }
 
 func (w *world) surveyDisk(i int) (places []place) {
-	var held struct{ Slot string }
-	_ = durable.ReadJSON(filepath.Join(w.disk(i), ".replicas", db+".json"), &held) // it may have no copy
-
+	slot := w.heldSlot(i)
 	for kind, pattern := range map[placeKind]string{
 		inVolume: db + "/data/*", inCopy: db + "/data/.replica/*", inSnapshot: ".snapshots/" + db + "/*/data",
 	} {
@@ -62,7 +59,7 @@ func (w *world) surveyDisk(i int) (places []place) {
 
 			name := filepath.Base(strings.TrimSuffix(dir, "/data"))
 			found := place{kind, filepath.Base(w.nodes[i].DataDir()), name, strings.Fields(string(text))}
-			if name[0] == '.' || kind == inCopy && name != held.Slot {
+			if name[0] == '.' || kind == inCopy && name != slot {
 				found.kind = inTransit
 			}
 			places = append(places, found)

@@ -21,4 +21,12 @@
 //	site    a lost site is restored under any name
 //	hint    what a refusal recommends is accepted
 //	advice  following the status makes the service serve, if data is left
+//
+// A history also has a past: names are used again, instard starts with a wrong clock (clocks.go), and a copy is damaged
+// (damage.go). At its end (past.go), db is restored from the backup that was made last, and:
+//
+//	report  a compliance report verifies against the whole log
+//	clock   a new record tells its real time, and the status names a log that is dated in the future
+//	loss    the status has named each automatic failover, lost node and damaged copy
+//	damage  a comparison repairs a damaged copy, and a move does not hand it to the service
 package simulate

@@ -49,6 +49,7 @@ func Draw(seed uint64, isReleased bool) History {
 		}
 	}
 	kinds = append(kinds[:kindsInHistory], &operations[0])
+	kinds = append(kinds, operationOf(parseStep(d.pick("same-name", d.ifNew("clock-ahead", "same-name")))))
 	if d.Nodes > 1 {
 		for range 2 {
 			kinds = append(kinds, operationOf(parseStep(d.pick("kill", "isolate", "vanish", "pause", "volume move",
@@ -56,6 +57,11 @@ func Draw(seed uint64, isReleased bool) History {
 		}
 		kinds = slices.DeleteFunc(kinds, func(o *operation) bool { return isReleased && o.isNew })
 	}
+	// A certificate from a clock that was ahead needs `instard cluster renew`, and the operator has only the client.
+	if slices.Contains(kinds, operationOf(parseStep("cluster certificate renew"))) {
+		kinds = slices.DeleteFunc(kinds, func(o *operation) bool { return o.name == "clock-ahead" })
+	}
+
 	// The lines of an operation keep their order, and those of one other operation come between them.
 	var open [2][]Step
 	for len(d.Steps) < historySteps || len(open[0])+len(open[1]) > 0 {

@@ -17,6 +17,13 @@ var (
 		"apply -yes FILE", "apply -yes -detach WIDER; sleep MOMENT", "apply -yes WIDER; backup create > $b#; apply -yes FILE",
 		"node drain HOME -wait",
 	}
+	// pasts come before all that.
+	pasts = []string{
+		"service delete shop-db -yes -wait; apply -yes FILE", "damage-copy verify", "damage-copy move",
+		"clock-ahead all; backup create > $p#; apply -yes FILE; clock-right; backup create > $q#",
+		"clock-ahead ANY; await-copy; backup create > $p#; clock-right",
+		"clock-ahead ANY",
+	}
 	// losses have MEANWHILE where the operator reacts.
 	losses = []string{
 		"lose HOME; sleep 9s; MEANWHILE", "lose HOME; sleep 9s; MEANWHILE", "lose ANY; MEANWHILE",
@@ -56,6 +63,7 @@ func (d *drawer) drawBadDay() History {
 	if d.IntN(5) > 0 {
 		add("backup create > $b#")
 	}
+	add(pasts...)
 	for range 2 {
 		add("await-copy")
 		for range 1 + d.IntN(2) {

@@ -14,9 +14,11 @@ import (
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
+var nodeNames = []string{"n1", "n2", "n3"}
+
 // index returns the index of a node; in a smaller cluster, of another one.
 func (w *world) index(name string) int {
-	return max(0, slices.Index([]string{"n1", "n2", "n3"}, name)) % len(w.nodes)
+	return max(0, slices.Index(nodeNames, name)) % len(w.nodes)
 }
 
 // sound returns a node, or the next one without a fault if there is one.

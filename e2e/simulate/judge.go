@@ -41,7 +41,10 @@ type judge struct {
 }
 
 // failover has kept the writes until taken, according to its record.
-type failover struct{ taken, ended time.Time }
+type failover struct {
+	taken, ended time.Time
+	isAutomatic  bool
+}
 
 type served struct {
 	version, secret fact

@@ -30,7 +30,7 @@ func tell(story string) (*judge, error) {
 		case "copy":
 			copied = time.Now()
 		case "failover":
-			p.judge.failovers["f"] = failover{copied, time.Now()}
+			p.judge.failovers["f"] = failover{copied, time.Now(), false}
 		case "=":
 			p.judge.asked = time.Now()
 			err = p.judge.see(db, words[len(words)-1], answer{

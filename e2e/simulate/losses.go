@@ -117,6 +117,7 @@ func (w *world) blackout(ctx context.Context, _ string) (err error) {
 func (w *world) replaceSite(ctx context.Context, name string) error {
 	w.former, w.nodes = append(w.former, w.nodes...), nil
 	clear(w.faults)
+	clear(w.offsets[:])
 	if err := w.startAlone(ctx, fmt.Sprint("site", len(w.former)), name); err != nil {
 		return err
 	}

@@ -78,7 +78,11 @@ var operations = []operation{
 	},
 	{name: "secret rotate-key", uses: "rotate-secret-keys", draw: oneOf("secret rotate-key")},
 	{name: "policy apply", uses: "plan-policies apply-policies", promise: setsPolicy, draw: drawPolicy},
-	{name: "theft", draw: drawTheft}, // its lines are those of other operations
+	{name: "theft", draw: drawTheft},        // its lines are those of other operations
+	{name: "same-name", draw: drawSameName}, // and so are these
+	{name: "token", uses: "create-token revoke-token"},
+	{name: "checkpoint delete", uses: "delete-checkpoint"},
+	{name: "policy delete", uses: "delete-policy", promise: func(c *claim) { c.hasPolicy = false }},
 
 	{name: "volume snapshot", uses: "save-volumes", promise: saves, draw: oneOf("volume snapshot DATA > $s#")},
 	{name: "volume remove"},
@@ -139,6 +143,9 @@ var operations = []operation{
 	{name: "isolate", cause: (*world).isolate, draw: oneOf("isolate NODE; sleep 9s; heal"), needsNodes: true},
 	{name: "kill-drivers", cause: (*world).killDrivers, draw: oneOf("kill-drivers NODE")},
 	{name: "kill-instance", cause: (*world).killInstance, draw: oneOf("kill-instance SERVICE")},
+	{name: "clock-ahead", cause: (*world).clockAhead, isNew: true, draw: drawWrongClock},
+	{name: "clock-behind", cause: (*world).clockBehind},
+	{name: "clock-right", cause: (*world).clockRight},
 	{name: "heal", cause: (*world).heal},
 	{name: "sleep", cause: (*world).sleep},
 
@@ -150,6 +157,7 @@ var operations = []operation{
 	{name: "break-store", cause: (*world).breakStore},
 	{name: "blackout", cause: (*world).blackout},
 	{name: "lose-site", isRoutine: true, isLoss: true},
+	{name: "damage-copy", isRoutine: true},
 	{name: "await-copy", isRoutine: true},
 	{name: "follow-advice", isRoutine: true},
 }
@@ -192,6 +200,27 @@ func drawEnvironment(d *drawer) string {
 			team, d.ifNew(" -yes", "")),
 		both(d.pick("", "late", "crash"))+"; rollback -environment shop",
 		both("approval")+" -detach; sleep 1s; rollout approve shop-web")
+}
+
+// drawSameName makes something, deletes it, and makes it again.
+func drawSameName(d *drawer) string {
+	again := func(create, remove string) string { return create + "; " + remove + "; " + create }
+	switch d.IntN(4) {
+	case 0:
+		return "admin: apply -yes " + d.file(web) + " " + d.file(api, "together") + "; " +
+			again("environment copy shop -as shop-y -host y.test"+d.ifNew(" -yes", ""), "environment remove shop-y -yes")
+	case 1:
+		return again("token create guest -role viewer; checkpoint create same; policy apply -yes policy.hcl",
+			"token revoke guest; checkpoint delete same; policy delete deadline")
+	}
+	return oneOf(again("apply -yes FILE", "service delete SERVICE -yes -wait"))(d)
+}
+
+// drawWrongClock does the same work under a wrong clock, and after its correction.
+func drawWrongClock(d *drawer) string {
+	work := d.pick("apply -yes FILE", "apply -yes -detach FILE", "volume snapshot DATA > $s#", backupLines)
+	wrong := d.pick("clock-ahead NODE", "clock-ahead all", "clock-behind NODE")
+	return oneOf(wrong+"; "+work)(d) + "; clock-right; " + oneOf(work)(d)
 }
 
 func drawTask(d *drawer) string {

@@ -25,12 +25,12 @@ var unused = map[string]string{
 		"put-schedule pause-task resume-task",
 	"it needs a job that runs long enough": "cancel-backup-job cancel-task-run",
 	"it needs load":                        "resume-scaling override-scaling simulate-scaling",
-	"customers cannot see its effect": "check-backups delete-checkpoint replay-policies save-snapshot " +
+	"customers cannot see its effect": "check-backups replay-policies save-snapshot " +
 		"drill prune-snapshots verify-snapshot",
-	"members and tokens are fixed when a history begins": "cluster-init cluster-join cluster-leave " +
-		"create-join-token revoke-join-token create-token revoke-token",
+	"members are fixed when a history begins": "cluster-init cluster-join cluster-leave " +
+		"create-join-token revoke-join-token",
 	"a history cannot keep a printed key in a file": "set-recovery-key adopt-secret-keys",
-	"the judge has no promise for it": "delete-policy except-policy revoke-exception remove-secret remove-volume " +
+	"the judge has no promise for it": "except-policy revoke-exception remove-secret remove-volume " +
 		"rename-volume set-service-maintenance delete-services",
 }
 

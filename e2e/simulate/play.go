@@ -44,6 +44,7 @@ type player struct {
 	answers   map[string]bool // by service: its last customer has got an answer
 	// hasUnfinished: a command has returned before its work was done, and that may still stop a service.
 	hasUnfinished bool
+	namedLosses   []string // the failovers whose loss the status has named
 }
 
 // command is a step that has begun.
@@ -72,6 +73,9 @@ func Play(ctx context.Context, config Config, h History) (_ Outcome, err error) 
 	}
 	if err == nil {
 		err = p.comeToRest(ctx)
+	}
+	if err == nil {
+		err = p.judgePast(ctx)
 	}
 	if ctx.Err() != nil {
 		return p.Outcome, ctx.Err()
@@ -136,6 +140,8 @@ func (p *player) routine(ctx context.Context, name, argument string) error {
 	switch name {
 	case "lose-site":
 		return p.loseSite(ctx, argument)
+	case "damage-copy":
+		return p.damageCopy(ctx, argument)
 	case "await-copy":
 		return p.awaitCopy(ctx)
 	}
@@ -178,6 +184,7 @@ func (p *player) typeCommand(ctx context.Context, s, typed Step) (*claim, error)
 	}
 	delete(p.judge.data[db].saved, newestBackup)
 	p.lookAround(ctx, at, typed)
+	p.noteNamedLosses(ctx)
 	p.untried.begin(s)
 	p.promise(&claim{judge: p.judge, Step: s})
 	for _, other := range p.running { // it may take effect after this one

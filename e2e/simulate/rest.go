@@ -18,7 +18,7 @@ const quiet = 3 * time.Second
 // comeToRest heals all faults. Then each service must serve what is allowed, or be named with a cause, and the log must
 // rest.
 func (p *player) comeToRest(ctx context.Context) error {
-	if err := errors.Join(p.heal(ctx, ""), p.collect(true)); err != nil {
+	if err := errors.Join(p.heal(ctx, ""), p.clockRight(ctx, ""), p.collect(true)); err != nil {
 		return err
 	}
 	if p.isBadDay {
@@ -135,7 +135,7 @@ var symptoms = []core.ProblemCode{
 	core.ProblemCrashLoop, core.ProblemUnhealthy, core.ProblemInstanceUnreachable, core.ProblemCalleeDown,
 	core.ProblemRequestsFail, core.ProblemRolloutFailed, core.ProblemRolloutWaits, core.ProblemRouteFails,
 	core.ProblemTaskFailed, core.ProblemTaskMissed, core.ProblemVolumeSnapshot, core.ProblemDrift,
-	core.ProblemNotServing,
+	core.ProblemNotServing, core.ProblemWritesLost, core.ProblemCopyDiffered,
 }
 
 func isNamed(status *core.Status, service string) bool {

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/e2e/clock"
 	"github.com/instarhq/instar/e2e/lab"
 	"github.com/instarhq/instar/e2e/node"
 )
@@ -34,6 +35,7 @@ type world struct {
 	nodes    []*node.Node
 	tokens   map[string]string // by team
 	faults   map[int]string    // by the index of a node: the name of its fault
+	offsets  [3]time.Duration  // by the same index: the error of its clock
 
 	former []*node.Node // of lost sites
 	store  store
@@ -92,6 +94,9 @@ func (w *world) api() *client.Client { return w.nodes[w.sound(0)].API }
 
 // enter returns the command line that runs instard on a host.
 func (w *world) enter(host int, command []string) []string {
+	if w.offsets[host-1] != 0 {
+		command = clock.New(w.dir).Wrap(host, command)
+	}
 	return w.lab.Enter(host, append([]string{"env", "PATH=" + w.file("path") + ":" + os.Getenv("PATH")}, command...))
 }
 

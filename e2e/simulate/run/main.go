@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/instarhq/instar/e2e/clock"
+	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/e2e/simulate"
 )
 
@@ -30,9 +32,10 @@ func main() {
 	flag.BoolVar(&s.Released, "released", false, "draw only what releases from level 7 on have, for -bin")
 	flag.BoolVar(&s.BadDays, "bad-days", false, "play only the odd seeds, which lose nodes, disks and sites")
 	replay := flag.String("replay", "", "play the history in this file instead")
+	source := flag.String("source", "", "the repository of -bin; with it, instard is built with a clock that can be set")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, s, *replay)
+	err := run(ctx, s, *replay, *source)
 	stop()
 	if err != nil && !errors.Is(err, simulate.ErrFound) {
 		fmt.Fprintln(os.Stderr, "simulate:", err)
@@ -42,7 +45,7 @@ func main() {
 	}
 }
 
-func run(ctx context.Context, s *simulate.Search, replay string) (err error) {
+func run(ctx context.Context, s *simulate.Search, replay, source string) (err error) {
 	if os.Geteuid() != 0 {
 		return errors.New("it needs root, because each node has a network of its own")
 	}
@@ -56,6 +59,14 @@ func run(ctx context.Context, s *simulate.Search, replay string) (err error) {
 	if err != nil {
 		return err
 	}
+
+	if source != "" && clock.Supported() {
+		s.Bin, err = buildWithClock(ctx, source, s.Bin)
+		if err != nil {
+			return err
+		}
+	}
+
 	if replay == "" {
 		return s.Run(ctx)
 	}
@@ -66,4 +77,13 @@ func run(ctx context.Context, s *simulate.Search, replay string) (err error) {
 	outcome, err := simulate.Play(ctx, s.Config, h)
 	fmt.Print(outcome.Logs)
 	return err
+}
+
+// buildWithClock returns a folder beside bin, whose instard has a clock that can be set.
+func buildWithClock(ctx context.Context, source, bin string) (string, error) {
+	out := bin + "-with-clock"
+	if err := os.RemoveAll(out); err != nil {
+		return "", err
+	}
+	return out, clock.Build(ctx, source, node.Variant{Bin: bin, Out: out})
 }
