@@ -172,7 +172,8 @@ func compareVolume(r state.Reader, service string, had *core.VolumeSpec, next *c
 func dataOfPredecessors(r state.Reader, p *proposal, s *proposed) (left []leftData) {
 	for _, vol := range similarVolumes(r, s.name, s.spec) {
 		svc, exists := state.Services.Get(r, vol.Service)
-		isGone := !exists || svc.Deleting || isOwnerDropped(r, p, s, &vol)
+		isDeclared := slices.ContainsFunc(p.services, func(other proposed) bool { return other.name == vol.Service })
+		isGone := svc.Deleting || !isDeclared && (!exists || isOwnerDropped(r, p, s, &vol))
 		if p.mayChange(vol.Service) && (isGone || takesOver(r, p, s, &svc)) {
 			left = append(left, predecessorData(s.name, &vol))
 		}
@@ -187,9 +188,8 @@ func isOwnerDropped(r state.Reader, p *proposal, s *proposed, vol *core.Volume) 
 		return true
 	}
 
-	isDeclared := slices.ContainsFunc(p.services, func(other proposed) bool { return other.name == vol.Service })
 	isSibling := s.spec.Project != "" && servingSpec(r, vol.Service).Project == s.spec.Project
-	return isSibling && !isDeclared && s.adopt[vol.Name] != ""
+	return isSibling && s.adopt[vol.Name] != ""
 }
 
 func predecessorData(service string, vol *core.Volume) leftData {

@@ -98,6 +98,7 @@ func TestARenamedServiceDoesNotStartEmpty(t *testing.T) {
 		proposeSpec("web", core.Spec{Calls: []core.Call{{Service: "pg"}}}))
 	o.write(t, func(tx *state.Tx) { state.Services.Delete(tx, "db") })
 	wantLeft(t, o, "volume:db/data", proposeSpec("pg", plain))
+	wantLeft(t, o, "", proposeSpec("pg", plain), proposeSpec("db", plain))
 	wantLeft(t, o, "", proposeSpec("pg", withVolumes(core.VolumeSpec{Name: "data", Path: "other"})))
 }
 
