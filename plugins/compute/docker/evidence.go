@@ -7,11 +7,12 @@ import (
 
 	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
+	"oras.land/oras-go/v2/errdef"
 	"oras.land/oras-go/v2/registry/remote/errcode"
 	"oras.land/oras-go/v2/registry/remote/retry"
 
-	"github.com/instarhq/instar/plugins/compute/docker/attached"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/attached"
 )
 
 var _ sdk.EvidenceFinder = (*target)(nil)
@@ -39,10 +40,11 @@ func (t *target) FindEvidence(
 		return err
 	}
 	var refused error // the caller's error, which must be returned unchanged
-	search := attached.Search{Repository: repository, Kinds: kinds, Platform: platform, Found: func(e sdk.Evidence) error {
+	search := attached.Search{Repository: repository, Kinds: kinds, Platform: platform, Missing: errdef.ErrNotFound}
+	search.Found = func(e sdk.Evidence) error {
 		refused = found(e)
 		return refused
-	}}
+	}
 	err = search.Run(ctx, digest.Digest(a.Digest))
 	answer, answered := errors.AsType[*errcode.ErrorResponse](err)
 	switch {

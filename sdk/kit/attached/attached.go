@@ -14,14 +14,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
-	"oras.land/oras-go/v2/content"
-	"oras.land/oras-go/v2/errdef"
-	"oras.land/oras-go/v2/registry/remote"
 
 	"github.com/instarhq/instar/sdk"
 )
@@ -34,9 +32,17 @@ const (
 	maxManifests = 200       // that are attached to one image
 )
 
+// Repository is a repository of a registry. That of oras-go implements it.
+type Repository interface {
+	Resolve(ctx context.Context, reference string) (ocispec.Descriptor, error)
+	Fetch(ctx context.Context, at ocispec.Descriptor) (io.ReadCloser, error)
+	Referrers(ctx context.Context, of ocispec.Descriptor, kind string, page func([]ocispec.Descriptor) error) error
+}
+
 // Search looks for evidence about images of one repository.
 type Search struct {
-	Repository *remote.Repository
+	Repository Repository
+	Missing    error // what Repository returns for content that does not exist
 	Kinds      []sdk.EvidenceKind
 	// Platform selects the image of an index whose bills of materials are wanted. Signatures are those of the index.
 	Platform ocispec.Platform
@@ -88,7 +94,7 @@ func (s *Search) about(ctx context.Context, subject digest.Digest) error {
 			if err == nil {
 				err = s.manifest(ctx, subject, at)
 			}
-			if err != nil && !errors.Is(err, errdef.ErrNotFound) {
+			if err != nil && !errors.Is(err, s.Missing) {
 				return err
 			}
 		}
@@ -118,7 +124,7 @@ func (s *Search) referrers(ctx context.Context, subject digest.Digest, tag strin
 		}
 		return nil
 	})
-	if err != nil && !errors.Is(err, errdef.ErrNotFound) {
+	if err != nil && !errors.Is(err, s.Missing) {
 		return nil, err
 	}
 	if len(all) == 0 {
@@ -138,7 +144,7 @@ func (s *Search) referrers(ctx context.Context, subject digest.Digest, tag strin
 // index.
 func (s *Search) index(ctx context.Context, reference string) ([]ocispec.Descriptor, error) {
 	at, err := s.Repository.Resolve(ctx, reference)
-	if errors.Is(err, errdef.ErrNotFound) {
+	if errors.Is(err, s.Missing) {
 		return nil, nil
 	}
 	if err != nil || at.MediaType != ocispec.MediaTypeImageIndex &&
@@ -155,9 +161,27 @@ func (s *Search) read(ctx context.Context, at ocispec.Descriptor, into any) erro
 	if at.Size > maxManifest {
 		return fmt.Errorf("manifest %s has %d bytes, more than the limit of %d", at.Digest, at.Size, maxManifest)
 	}
-	data, err := content.FetchAll(ctx, s.Repository.Manifests(), at)
+	data, err := s.fetch(ctx, at)
 	if err != nil {
 		return err
 	}
 	return json.Unmarshal(data, into)
+}
+
+// fetch reads content and verifies its digest.
+func (s *Search) fetch(ctx context.Context, at ocispec.Descriptor) ([]byte, error) {
+	if err := at.Digest.Validate(); err != nil {
+		return nil, fmt.Errorf("%.100q: %w", at.Digest, err)
+	}
+	body, err := s.Repository.Fetch(ctx, at)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = body.Close() }() // only read
+
+	data, err := io.ReadAll(io.LimitReader(body, at.Size))
+	if err == nil && at.Digest.Algorithm().FromBytes(data) != at.Digest {
+		return nil, fmt.Errorf("the content of %s does not match its digest", at.Digest)
+	}
+	return data, err
 }

@@ -10,8 +10,6 @@ import (
 
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
-	"oras.land/oras-go/v2/content"
-	"oras.land/oras-go/v2/errdef"
 
 	"github.com/instarhq/instar/sdk"
 )
@@ -31,7 +29,7 @@ const signPredicate = "https://sigstore.dev/cosign/sign/v1"
 // manifest reads the layers of a manifest that is attached to subject.
 func (s *Search) manifest(ctx context.Context, subject digest.Digest, at ocispec.Descriptor) error {
 	var m ocispec.Manifest
-	if err := s.read(ctx, at, &m); errors.Is(err, errdef.ErrNotFound) {
+	if err := s.read(ctx, at, &m); errors.Is(err, s.Missing) {
 		return nil // it was deleted after the list was written
 	} else if err != nil {
 		return err
@@ -78,8 +76,8 @@ func (s *Search) layer(
 	if layer.Size > most {
 		return nil
 	}
-	data, err := content.FetchAll(ctx, s.Repository.Blobs(), layer)
-	if errors.Is(err, errdef.ErrNotFound) {
+	data, err := s.fetch(ctx, layer)
+	if errors.Is(err, s.Missing) {
 		return nil
 	}
 	if err != nil {
