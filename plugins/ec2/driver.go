@@ -33,8 +33,10 @@ func New() *Driver { return &Driver{} }
 func (*Driver) Describe(context.Context) (sdk.Description, error) {
 	return sdk.Description{
 		Name: "ec2", Version: version, Kind: sdk.KindCompute, Scope: sdk.ScopeCluster, Doc: doc,
-		Capabilities: []sdk.Capability{sdk.CapLogs, sdk.CapUsage, sdk.CapCommand, sdk.CapSecrets, sdk.CapCheck},
-		Target:       targetSchema, Workload: workloadSchema,
+		Capabilities: []sdk.Capability{
+			sdk.CapLogs, sdk.CapUsage, sdk.CapCommand, sdk.CapSecrets, sdk.CapCheck, sdk.CapObstacles,
+		},
+		Target: targetSchema, Workload: workloadSchema,
 	}, nil
 }
 
@@ -103,6 +105,9 @@ func (t *target) Prune(context.Context, []string) (int64, error) {
 // CheckWorkload implements sdk.WorkloadChecker.
 func (t *target) CheckWorkload(ctx context.Context, spec sdk.InstanceSpec) error {
 	w, err := decodeWorkload(spec)
+	if err == nil && spec.Overlaps && len(w.Volumes) > 0 {
+		return sdk.InvalidConfig("volumes", `only one machine can have them: set count = 1 and strategy = "recreate"`)
+	}
 	if err == nil {
 		_, err = t.newRequest(ctx, spec, w)
 	}
@@ -110,6 +115,20 @@ func (t *target) CheckWorkload(ctx context.Context, spec sdk.InstanceSpec) error
 		return sdk.InvalidConfig("", "%w", err)
 	}
 	return err
+}
+
+// FindObstacle implements sdk.ObstacleFinder. It looks for the pinned image, which can be deregistered or disabled.
+func (t *target) FindObstacle(ctx context.Context, spec sdk.InstanceSpec) (string, error) {
+	_, err := t.findImage(ctx, spec.Artifact.Source, spec.Artifact.Digest)
+	code := sdk.CodeOf(err)
+	if code != sdk.CodeNotFound && code != sdk.CodeInvalidConfig {
+		return "", err
+	}
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.images, spec.Artifact.Digest)
+	return err.Error(), nil
 }
 
 // Create implements shell.Target. It returns when EC2 has started the machine, which then still boots.

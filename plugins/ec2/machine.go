@@ -166,6 +166,9 @@ func (t *target) instances(ctx context.Context, all fleet) (list []sdk.Instance)
 func (t *target) instance(ctx context.Context, m *machine) sdk.Instance {
 	i := m.labels()
 	i.Addresses, i.Drift = map[string]string{}, &sdk.Drift{}
+	if m.Placement != nil {
+		i.Zone = aws.ToString(m.Placement.AvailabilityZone)
+	}
 	for key, number := range m.tags {
 		if name, ok := strings.CutPrefix(key, tagPort); ok && m.host() != "" {
 			i.Addresses[name] = net.JoinHostPort(m.host(), number)
@@ -176,6 +179,10 @@ func (t *target) instance(ctx context.Context, m *machine) sdk.Instance {
 		i.State = sdk.StateCreating
 	case m.isRunning():
 		i.State, i.Drift = sdk.StateRunning, m.drift()
+		err := t.inventory.noticeError()
+		if err != nil && m.InstanceLifecycle == types.InstanceLifecycleTypeSpot {
+			i.Drift.Unknown = "spot notices cannot be read: " + err.Error()
+		}
 	default:
 		i.State, i.Exit = sdk.StateExited, t.exitOf(ctx, m)
 	}

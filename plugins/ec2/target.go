@@ -142,6 +142,12 @@ func (t *target) health(ctx context.Context) sdk.Health {
 	if h.Healthy {
 		h.Attributes[sdk.Identity] = t.identity(ctx)
 	}
+	if t.config.Bucket == "" {
+		h.Attributes[sdk.UnsupportedSecrets] = "machines get secrets through S3; set bucket in the target"
+	}
+	if t.config.UsageEvery.Duration == 0 {
+		h.Attributes[sdk.UnsupportedUsage] = `the target has usage_every = "0s"`
+	}
 	t.warn("spot notices", t.inventory.noticeError())
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -36,7 +36,11 @@ func (t *target) Usage(ctx context.Context, interval time.Duration, report func(
 	var m meter
 	for {
 		began := time.Now()
-		if err := report(m.sample(ctx, t.Current())); err != nil {
+		samples, err := m.sample(ctx, t.Current())
+		if err != nil {
+			return sdk.Unavailable(0, "cannot read CloudWatch: %w", err)
+		}
+		if err := report(samples); err != nil {
 			return err
 		}
 		if err := retry.Pause(ctx, interval-time.Since(began)); err != nil {
@@ -45,14 +49,17 @@ func (t *target) Usage(ctx context.Context, interval time.Duration, report func(
 	}
 }
 
-func (u *meter) sample(ctx context.Context, t *target) []sdk.Usage {
+func (u *meter) sample(ctx context.Context, t *target) ([]sdk.Usage, error) {
 	every := t.config.UsageEvery.Duration
 	if every == 0 {
-		return nil
+		return nil, nil
 	}
 	if time.Since(u.readAt) >= every {
 		values, err := t.readMetrics(ctx)
 		t.warn("usage", err)
+		if err != nil {
+			return nil, err
+		}
 		u.readAt, u.values = time.Now(), values
 	}
 	now, samples := time.Now(), map[string]sdk.Usage{}
@@ -63,13 +70,16 @@ func (u *meter) sample(ctx context.Context, t *target) []sdk.Usage {
 			continue
 		}
 		s := sdk.Usage{ID: id, At: now, Memory: int64(u.values[queryID("memory", m)])}
+		if s.Memory == 0 {
+			s.NoMemory = "the CloudWatch agent must send mem_used, with only the dimension InstanceId"
+		}
 		if before, ok := u.samples[id]; ok {
 			s.CPUNanos = before.CPUNanos + uint64(percent/100*m.processors()*float64(now.Sub(before.At)))
 		}
 		samples[id] = s
 	}
 	u.samples = samples
-	return slices.Collect(maps.Values(samples))
+	return slices.Collect(maps.Values(samples)), nil
 }
 
 // processors returns the number of vCPUs.

@@ -1,6 +1,7 @@
 package terraform
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"slices"
@@ -53,26 +54,29 @@ func (t *target) checkDrift(ctx context.Context, i *instance) error {
 	i.stopComparing = cancel
 	i.mu.Unlock()
 	changes, err := t.compare(ctx, i)
-	if err != nil {
-		return err
-	}
-	i.mu.Lock()
-	had := []string(nil)
-	if i.drift != nil {
-		had = i.drift.Changes
-	}
-	changed := !slices.Equal(had, changes)
-	if changed {
-		i.drift = nil
-		if len(changes) > 0 {
-			i.drift = &sdk.Drift{Changes: changes, Since: time.Now().UTC()}
-		}
-	}
-	i.mu.Unlock()
-	if changed {
+	if ctx.Err() == nil && i.noteDrift(changes, err) {
 		t.Watchers.Changed(i.view())
 	}
-	return nil
+	return err
+}
+
+// noteDrift stores the result of a comparison, and reports whether it is new. After a failure the known changes stay.
+func (i *instance) noteDrift(changes []string, failure error) bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	before := *cmp.Or(i.drift, &sdk.Drift{})
+	next := sdk.Drift{Changes: before.Changes, Since: before.Since}
+	if failure != nil {
+		next.Unknown = failure.Error()
+	} else if !slices.Equal(before.Changes, changes) {
+		next.Changes, next.Since = changes, time.Now().UTC()
+	}
+
+	i.drift = &next
+	if len(next.Changes) == 0 && next.Unknown == "" {
+		i.drift = nil
+	}
+	return next.Unknown != before.Unknown || !slices.Equal(next.Changes, before.Changes)
 }
 
 // compare returns a sentence for each resource that has changed, and that terraform would change back. Providers also

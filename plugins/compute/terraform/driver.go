@@ -27,7 +27,7 @@ func New() *Driver { return &Driver{} }
 func (d *Driver) Describe(context.Context) (sdk.Description, error) {
 	return sdk.Description{
 		Name: "terraform", Version: version, Kind: sdk.KindCompute, Scope: sdk.ScopeCluster, Doc: doc,
-		Capabilities: []sdk.Capability{sdk.CapLogs, sdk.CapArtifacts, sdk.CapSecrets, sdk.CapCheck},
+		Capabilities: []sdk.Capability{sdk.CapLogs, sdk.CapArtifacts, sdk.CapSecrets, sdk.CapCheck, sdk.CapRecipes},
 		Target:       targetSchema, Workload: workloadSchema,
 	}, nil
 }

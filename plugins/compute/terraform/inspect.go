@@ -1,6 +1,7 @@
 package terraform
 
 import (
+	"context"
 	"encoding/json"
 	"maps"
 	"os"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/durable"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // This file reads what a module declares. It ignores errors, because terraform reports them when the module is pinned.
@@ -79,6 +81,18 @@ func installedModules(dir string) map[string]string {
 		dirs[m.Key] = filepath.Join(dir, m.Dir)
 	}
 	return dirs
+}
+
+// warnOfDataSources says that the digest of a module does not pin what it looks up.
+func warnOfDataSources(ctx context.Context, dir string) {
+	names := map[string]*tfconfig.Resource{}
+	for _, path := range installedModules(dir) {
+		maps.Copy(names, readModule(path).DataResources)
+	}
+	if len(names) > 0 {
+		sdk.Warn(ctx, "the module reads %s again for each instance, so a replacement or a rollback may get a newer result; "+
+			"pass the id of an image in inputs", english.And(slices.Sorted(maps.Keys(names))))
+	}
 }
 
 // instanceKey matches the index in an address: [0] or ["name"].

@@ -76,6 +76,7 @@ func (i *instance) view() sdk.Instance {
 	switch {
 	case i.applied != nil && i.applied.Error == "":
 		v.State, v.Addresses, v.Drift = sdk.StateRunning, i.applied.Addresses, i.drift
+		v.Zone = i.applied.Zone
 	case i.applied != nil:
 		v.State, v.Exit = sdk.StateExited, &sdk.Exit{Code: 1, Message: i.applied.Error, At: i.applied.At}
 	case i.began && i.run == nil:

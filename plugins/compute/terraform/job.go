@@ -59,6 +59,7 @@ type result struct {
 	Refused   bool              `json:"refused,omitempty"` // nothing was applied, because of the module or its inputs
 	Nothing   bool              `json:"nothing,omitempty"` // nothing was applied
 	Addresses map[string]string `json:"addresses,omitempty"`
+	Zone      string            `json:"zone,omitempty"`
 	At        time.Time         `json:"at"`
 }
 
@@ -162,6 +163,7 @@ func (j *job) apply(ctx context.Context, log io.Writer) result {
 	if err := durable.ReadJSON(filepath.Join(j.Dir, recordFile), &rec); err != nil {
 		return result{Error: err.Error()}
 	}
+	_ = json.Unmarshal(outputs["zone"].Value, &r.Zone) // the output is optional
 	r.Addresses, err = addresses(outputs, rec.Ports)
 	if err != nil {
 		return result{Error: err.Error()}

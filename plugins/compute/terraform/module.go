@@ -41,6 +41,7 @@ func (t *target) Resolve(ctx context.Context, a sdk.Artifact) (sdk.Artifact, err
 	if err := t.get(ctx, a.Source, dir, rule); err != nil {
 		return a, err
 	}
+	warnOfDataSources(ctx, dir)
 	var archive bytes.Buffer
 	if err := pack(ctx, dir, &archive); err != nil {
 		return a, sdk.InvalidConfig("artifact.source", "%w", err)

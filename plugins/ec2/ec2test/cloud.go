@@ -32,6 +32,7 @@ type Behavior struct {
 	LoseLaunches int           // so many launches succeed, but the caller gets an internal error
 	ConsoleBytes int           // 0: 64 KiB
 	Xen          bool          // machines have no live console
+	NoAgent      bool          // machines do not send their memory to CloudWatch
 	Denied       []string      // actions that IAM refuses
 	Full         []string      // zones, instance types or "spot" without capacity
 }
@@ -135,7 +136,7 @@ func (c *Cloud) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case c.behavior.Down:
 		panic(http.ErrAbortHandler)
 	case strings.HasSuffix(r.URL.Path, "/operation/GetMetricData"):
-		serveMetrics(w, r)
+		serveMetrics(w, r, !c.behavior.NoAgent)
 	case r.URL.Path != "/":
 		c.serveObject(w, r)
 	default:

@@ -23,7 +23,7 @@ func member(v cbor.Value, path ...string) cbor.Value {
 }
 
 // serveMetrics is GetMetricData of CloudWatch.
-func serveMetrics(w http.ResponseWriter, r *http.Request) {
+func serveMetrics(w http.ResponseWriter, r *http.Request, hasAgent bool) {
 	var request cbor.Value
 	body, err := io.ReadAll(r.Body)
 	if err == nil {
@@ -40,6 +40,9 @@ func serveMetrics(w http.ResponseWriter, r *http.Request) {
 		values := cbor.List{latest[member(q, "MetricStat", "Metric", "MetricName")], cbor.Float64(1)}
 		if member(request, "ScanBy") == cbor.String("TimestampAscending") {
 			slices.Reverse(values)
+		}
+		if !hasAgent && member(q, "MetricStat", "Metric", "Namespace") == cbor.String("CWAgent") {
+			values = cbor.List{}
 		}
 		results = append(results, cbor.Map{"Id": member(q, "Id"), "Values": values})
 	}

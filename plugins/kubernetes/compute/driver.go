@@ -10,6 +10,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -32,9 +33,10 @@ type Driver struct {
 	configured atomic.Pointer[target]
 	changes    kube.Serial
 	health     watch.Health
+	sources    sync.Map // of fetched images, by digest
 }
 
-// target is a configured namespace. It is immutable.
+// target is a configured namespace. Only its cache of labels changes.
 type target struct {
 	targetConfig
 	name, cluster, dir string
@@ -43,6 +45,7 @@ type target struct {
 	owners             kube.Resource[owner]
 	pods               kube.Resource[corev1.Pod]
 	secrets            kube.Resource[corev1.Secret]
+	nodeLabels         nodeLabels
 }
 
 // New returns a driver that is not configured yet.
@@ -56,7 +59,7 @@ func (*Driver) Describe(context.Context) (sdk.Description, error) {
 			"restarts it: instar replaces it.",
 		Capabilities: []sdk.Capability{
 			sdk.CapCheck, sdk.CapLogs, sdk.CapUsage, sdk.CapVersions, sdk.CapCommand, sdk.CapSecrets, sdk.CapVolumes,
-			sdk.CapEngineVolumes,
+			sdk.CapEngineVolumes, sdk.CapReadiness, sdk.CapObstacles, sdk.CapContents, sdk.CapEvidence,
 		},
 		Target: targetSchema, Workload: workloadSchema, Guide: kube.Guide,
 	}, nil
@@ -70,6 +73,12 @@ func (*Driver) CheckTarget(_ context.Context, config json.RawMessage) error {
 func (c *targetConfig) decode(config json.RawMessage) error {
 	if err := sdk.Decode(targetSchema, config, c); err != nil {
 		return err
+	}
+	if c.Health != "instard" && c.Health != byKubelet {
+		return sdk.InvalidConfig("health", "%q is not valid: use instard or kubelet", c.Health)
+	}
+	if delay := c.StopDelay.Duration; delay < 0 || delay > time.Minute {
+		return sdk.InvalidConfig("stop_delay", "%s is not between 0s and 1m", delay)
 	}
 	for _, name := range c.PullSecrets {
 		if !kube.IsName(name) {
@@ -136,6 +145,9 @@ func (d *Driver) Probe(ctx context.Context, report func(sdk.Health) error) error
 			h.Attributes[sdk.Identity], err = t.client.Identity(ctx)
 		}
 		h.Healthy = err == nil
+		if h.Healthy && t.lacksUsage(ctx) {
+			h.Attributes[sdk.UnsupportedUsage] = usageRemedy
+		}
 		if err != nil {
 			h.Reason = err.Error()
 		}

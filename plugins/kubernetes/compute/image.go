@@ -82,7 +82,8 @@ func (d *Driver) ListVersions(ctx context.Context, source string) ([]string, err
 }
 
 // Fetch implements sdk.Compute. The kubelet pulls the image when the Pod has a node.
-func (*Driver) Fetch(_ context.Context, a sdk.Artifact, _ func(sdk.FetchProgress)) error {
+func (d *Driver) Fetch(_ context.Context, a sdk.Artifact, _ func(sdk.FetchProgress)) error {
+	d.sources.Store(a.Digest, a.Source)
 	_, err := parseImage(a.Source)
 	return err
 }
@@ -113,7 +114,7 @@ func (d *Driver) openRepository(ctx context.Context, image reference.Named) (*re
 	host := (&url.URL{Host: registry}).Hostname()
 	repository.PlainHTTP = host == "localhost" || net.ParseIP(host).IsLoopback() ||
 		slices.Contains(t.PlainRegistries, registry)
-	repository.Client = &auth.Client{Credential: auth.StaticCredential(registry, credential)}
+	repository.Client = &auth.Client{Credential: auth.StaticCredential(registry, credential), Cache: auth.NewCache()}
 	return repository, nil
 }
 

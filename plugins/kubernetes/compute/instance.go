@@ -43,7 +43,9 @@ type owner struct {
 func newOwner(pod *corev1.Pod) *owner {
 	return &owner{TypeMeta: ownerType, ObjectMeta: metav1.ObjectMeta{
 		Name: pod.Name, Labels: pod.Labels,
-		Annotations: map[string]string{annotationIdentity: pod.Annotations[annotationIdentity]},
+		Annotations: map[string]string{
+			annotationIdentity: pod.Annotations[annotationIdentity], annotationHealth: pod.Annotations[annotationHealth],
+		},
 	}}
 }
 
@@ -108,6 +110,7 @@ func (o objects) instance(cordoned []string) sdk.Instance {
 	} else if stateOf(o.pod).Running != nil && i.Addresses != nil {
 		i.State, i.Drift.Changes = sdk.StateRunning, o.findChanges(cordoned)
 		i.Drift.Urgent = o.pod.DeletionTimestamp != nil
+		i.Drift.Stopping, i.Readiness = i.Drift.Urgent, o.readiness()
 	}
 	return i
 }

@@ -39,7 +39,10 @@ func (d *Driver) CheckWorkload(ctx context.Context, spec sdk.InstanceSpec) error
 		return nil // policies may require the digest
 	}
 	p.setOwner("check") // policies may forbid Pods without an owner
-	return t.pods.Check(ctx, p.pod)
+	return p.submit(func(pod *corev1.Pod) error {
+		_, err := t.pods.Check(ctx, pod)
+		return err
+	})
 }
 
 // Create implements sdk.Compute.
@@ -97,7 +100,7 @@ func (t *target) create(ctx context.Context, p *plan) error {
 	return err
 }
 
-func (t *target) createPod(ctx context.Context, p *plan, by *owner) (*corev1.Pod, error) {
+func (t *target) createPod(ctx context.Context, p *plan, by *owner) (made *corev1.Pod, err error) {
 	p.setOwner(by.UID)
 	for _, secret := range p.secrets {
 		secret.OwnerReferences, secret.Labels = p.pod.OwnerReferences, map[string]string{
@@ -107,7 +110,13 @@ func (t *target) createPod(ctx context.Context, p *plan, by *owner) (*corev1.Pod
 			return nil, err
 		}
 	}
-	return t.pods.Create(ctx, p.pod)
+
+	t.spreadOverZones(ctx, p.pod)
+	err = p.submit(func(pod *corev1.Pod) (err error) {
+		made, err = t.pods.Create(ctx, pod)
+		return err
+	})
+	return made, err
 }
 
 func (t *target) secretLabel(id string) string { return kube.Hash(t.name, id) }
@@ -125,7 +134,7 @@ func (t *target) awaitStart(ctx context.Context, id string) (sdk.Instance, error
 		if err := checkStart(o.pod); err != nil {
 			return sdk.Instance{}, err
 		}
-		if i := o.instance(nil); i.State != sdk.StateCreating {
+		if i := t.describe(ctx, o, cordons{}); i.State != sdk.StateCreating {
 			return i, nil
 		}
 		if o.pod != nil && time.Now().After(explain) {
@@ -203,6 +212,9 @@ func (t *target) remove(ctx context.Context, id string, grace time.Duration) err
 		return err
 	}
 	if o.pod != nil {
+		if grace > 0 {
+			grace += stopDelayOf(o.pod)
+		}
 		// The kubelet does not shorten a grace period that has begun, so it is never longer than the instance's own.
 		seconds := min(*graceSeconds(grace), max(1, *o.pod.Spec.TerminationGracePeriodSeconds))
 		options := metav1.DeleteOptions{GracePeriodSeconds: &seconds, Preconditions: &metav1.Preconditions{UID: &o.pod.UID}}

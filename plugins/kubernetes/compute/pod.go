@@ -59,6 +59,13 @@ func (t *target) newPlan(spec sdk.InstanceSpec) (*plan, error) {
 	p.container = &p.pod.Spec.Containers[0]
 	p.container.Image = image.Name() + "@" + spec.Artifact.Digest
 	p.addPorts()
+	p.addStopDelay(t.StopDelay.Duration)
+	if t.Health == byKubelet {
+		if err := p.addCheck(); err != nil {
+			return nil, err
+		}
+	}
+
 	id, err := json.Marshal(identity{
 		spec.Cluster, spec.Generation, spec.Service, spec.Revision, spec.RevisionDigest, p.ports,
 	})

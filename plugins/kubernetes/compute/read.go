@@ -8,9 +8,6 @@ import (
 	"slices"
 	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/instarhq/instar/plugins/kubernetes/kube"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/retry"
@@ -47,19 +44,6 @@ func (t *target) read(ctx context.Context, id string) (o objects, err error) {
 	return o, nil
 }
 
-// listCordoned returns the names of the cordoned nodes. The right to read nodes is optional.
-func (t *target) listCordoned(ctx context.Context) (names []string, err error) {
-	nodes, err := kube.At[metav1.PartialObjectMetadata](t.client, "/api/v1/nodes").List(ctx,
-		kube.Query{"fieldSelector": "spec.unschedulable=true"})
-	if apierrors.IsForbidden(err) {
-		return nil, nil
-	}
-	for _, node := range nodes {
-		names = append(names, node.Name)
-	}
-	return names, err
-}
-
 // Inspect implements sdk.Compute.
 func (d *Driver) Inspect(ctx context.Context, id string) (sdk.Instance, error) {
 	t, err := d.target()
@@ -71,7 +55,7 @@ func (d *Driver) Inspect(ctx context.Context, id string) (sdk.Instance, error) {
 		return sdk.Instance{}, cmp.Or(err, sdk.NotFound("no instance %q in namespace %s", id, t.Namespace))
 	}
 	cordoned, err := t.listCordoned(ctx)
-	return o.instance(cordoned), err
+	return t.describe(ctx, o, cordoned), err
 }
 
 // List implements sdk.Compute.
@@ -87,7 +71,7 @@ func (d *Driver) List(ctx context.Context, cluster string) ([]sdk.Instance, erro
 	cordoned, err := t.listCordoned(ctx)
 	var list []sdk.Instance
 	for _, id := range slices.Sorted(maps.Keys(all)) {
-		if i := all[id].instance(cordoned); i.Cluster == cluster {
+		if i := t.describe(ctx, all[id], cordoned); i.Cluster == cluster {
 			list = append(list, i)
 		}
 	}
@@ -128,7 +112,7 @@ func (t *target) readAll(ctx context.Context) (map[string]objects, error) {
 type watcher struct {
 	event    func(sdk.Instance) error
 	reported map[string]sdk.Instance
-	cordoned []string
+	cordoned cordons
 }
 
 // Watch implements sdk.Compute.
@@ -169,7 +153,7 @@ func (w *watcher) follow(ctx context.Context, t *target) error {
 			var o objects
 			o, err = t.read(ctx, id)
 			if err == nil {
-				err = w.report(id, o)
+				err = w.report(ctx, t, id, o)
 			}
 		}
 	}
@@ -205,7 +189,7 @@ func (w *watcher) reportAll(ctx context.Context, t *target) error {
 		return err
 	}
 	for _, id := range slices.AppendSeq(slices.Collect(maps.Keys(all)), maps.Keys(w.reported)) {
-		if err := w.report(id, all[id]); err != nil {
+		if err := w.report(ctx, t, id, all[id]); err != nil {
 			return err
 		}
 	}
@@ -213,10 +197,10 @@ func (w *watcher) reportAll(ctx context.Context, t *target) error {
 }
 
 // report reports an instance if it has changed.
-func (w *watcher) report(id string, o objects) error {
+func (w *watcher) report(ctx context.Context, t *target, id string, o objects) error {
 	last, known := w.reported[id]
 	if o.exists() {
-		w.reported[id] = o.instance(w.cordoned)
+		w.reported[id] = t.describe(ctx, o, w.cordoned)
 		if !reflect.DeepEqual(last, w.reported[id]) {
 			return w.event(w.reported[id])
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/zclconf/go-cty/cty"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/instarhq/instar/plugins/kubernetes/kube"
 	"github.com/instarhq/instar/sdk"
@@ -22,6 +23,14 @@ var targetSchema = slices.Concat(kube.Schema, sdk.Schema{
 	{
 		Name: "plain_registries", Type: cty.List(cty.String),
 		Doc: "Registries without TLS, as host:port. Those on the loopback interface need no entry.",
+	},
+	{
+		Name: "health", Type: cty.String, Default: cty.StringVal("instard"),
+		Doc: "Who checks the health of new Pods: instard, which must reach them, or kubelet.",
+	},
+	{
+		Name: "stop_delay", Type: cty.String, Default: cty.StringVal("5s"),
+		Doc: "Time for which an evicted Pod keeps serving before SIGTERM, while it leaves its routes. At most 1m.",
 	},
 	{Name: "node_selector", Type: cty.Map(cty.String), Doc: "Labels that the node of every Pod must have."},
 	{Name: "allowed_service_accounts", Type: cty.List(cty.String), Doc: "Service accounts that services may use."},
@@ -45,6 +54,8 @@ type targetConfig struct {
 	NodeAddress     netip.Addr        `json:"node_address"`
 	HostVolumes     bool              `json:"host_volumes"`
 	SplitLogs       bool              `json:"split_logs"`
+	Health          string            `json:"health"`
+	StopDelay       metav1.Duration   `json:"stop_delay"`
 }
 
 var workloadSchema = sdk.Schema{

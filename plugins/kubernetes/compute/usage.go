@@ -22,6 +22,8 @@ import (
 // kubeletTimeout keeps an unreachable node from delaying the samples of the others for long.
 const kubeletTimeout = 5 * time.Second
 
+const usageRemedy = "install metrics-server, or grant the right to get nodes/proxy"
+
 // podMetrics is an object of the metrics API.
 type podMetrics struct {
 	Metadata   metav1.ObjectMeta
@@ -37,7 +39,7 @@ type nodeSummary struct {
 		PodRef     struct{ UID types.UID }
 		Containers []struct {
 			Name   string
-			CPU    struct{ UsageNanoCores int64 }
+			CPU    struct{ UsageNanoCores *int64 }
 			Memory struct{ WorkingSetBytes int64 }
 		}
 	}
@@ -87,7 +89,8 @@ func (t *target) readRates(ctx context.Context) (map[string]rate, error) {
 	rates := map[string]rate{}
 	for _, pod := range list {
 		for _, c := range pod.Containers {
-			if c.Name == containerName {
+			_, hasCPU := c.Usage[corev1.ResourceCPU]
+			if c.Name == containerName && hasCPU {
 				rates[pod.Metadata.Name] = rate{c.Usage.Cpu().ScaledValue(resource.Nano), c.Usage.Memory().Value()}
 			}
 		}
@@ -106,13 +109,12 @@ func (t *target) askKubelets(ctx context.Context, query kube.Query) (map[string]
 	for node := range nodes {
 		summary, err := t.readSummary(ctx, node)
 		if apierrors.IsForbidden(err) {
-			return nil, sdk.Unavailable(time.Minute,
-				"cannot measure Pods: install metrics-server, or grant the right to get nodes/proxy")
+			return nil, sdk.Unavailable(time.Minute, "cannot measure Pods: %s", usageRemedy)
 		}
 		for _, pod := range summary.Pods { // none if the node is unreachable
 			for _, c := range pod.Containers {
-				if id, ok := ids[pod.PodRef.UID]; ok && c.Name == containerName {
-					rates[id] = rate{c.CPU.UsageNanoCores, c.Memory.WorkingSetBytes}
+				if id, ok := ids[pod.PodRef.UID]; ok && c.Name == containerName && c.CPU.UsageNanoCores != nil {
+					rates[id] = rate{*c.CPU.UsageNanoCores, c.Memory.WorkingSetBytes}
 				}
 			}
 		}
@@ -129,4 +131,30 @@ func (t *target) readSummary(ctx context.Context, node string) (summary nodeSumm
 		err = errors.Join(json.NewDecoder(body).Decode(&summary), body.Close())
 	}
 	return summary, err
+}
+
+// accessReview is a SelfSubjectAccessReview.
+type accessReview struct {
+	metav1.TypeMeta `json:",inline"`
+	Spec            map[string]map[string]string `json:"spec"`
+	Status          struct {
+		Allowed bool `json:"allowed"`
+	} `json:"status,omitzero"`
+}
+
+// lacksUsage reports whether it is certain that Pods cannot be measured.
+func (t *target) lacksUsage(ctx context.Context) bool {
+	api, err := kube.At[metav1.TypeMeta](t.client, "/apis/metrics.k8s.io").Get(ctx, "v1beta1")
+	if err != nil || api != nil {
+		return false
+	}
+
+	reviews := kube.At[accessReview](t.client, "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews")
+	review, err := reviews.Create(ctx, &accessReview{
+		TypeMeta: metav1.TypeMeta{APIVersion: "authorization.k8s.io/v1", Kind: "SelfSubjectAccessReview"},
+		Spec: map[string]map[string]string{
+			"resourceAttributes": {"verb": "get", "resource": "nodes", "subresource": "proxy"},
+		},
+	})
+	return err == nil && !review.Status.Allowed
 }

@@ -101,13 +101,13 @@ func (r Resource[T]) Create(ctx context.Context, object *T) (*T, error) {
 	return r.write(ctx, r.request(http.MethodPost, "", nil), object)
 }
 
-// Check asks whether the server would create an object.
-func (r Resource[T]) Check(ctx context.Context, object *T) error {
+// Check returns an object as the server would create it, and creates nothing.
+func (r Resource[T]) Check(ctx context.Context, object *T) (*T, error) {
 	data, err := json.Marshal(object)
-	if err == nil {
-		_, err = call[struct{}](ctx, r.client, r.request(http.MethodPost, "", Query{"dryRun": metav1.DryRunAll}).Body(data))
+	if err != nil {
+		return nil, err
 	}
-	return err
+	return call[T](ctx, r.client, r.request(http.MethodPost, "", Query{"dryRun": metav1.DryRunAll}).Body(data))
 }
 
 // Update replaces an object, unless it has changed since it was read.

@@ -82,7 +82,7 @@ func (*Driver) Describe(context.Context) (sdk.Description, error) {
 		Name: "kubernetes", Version: version, Kind: sdk.KindTraffic, Scope: sdk.ScopeCluster,
 		Doc: "Writes each route as a Service with EndpointSlices, or as an HTTPRoute of a gateway. It " +
 			"cannot count requests.",
-		Capabilities: []sdk.Capability{sdk.CapHTTP, sdk.CapTCP},
+		Capabilities: []sdk.Capability{sdk.CapHTTP, sdk.CapTCP, sdk.CapRouteCheck},
 		Target:       targetSchema, Workload: routeSchema, Guide: kube.Guide,
 	}, nil
 }
@@ -152,7 +152,7 @@ func (d *Driver) Probe(ctx context.Context, report func(sdk.Health) error) error
 			return sdk.Health{Reason: err.Error()}
 		}
 		h := sdk.Health{Healthy: true, Attributes: map[string]string{
-			"server": t.client.Server, "namespace": t.Namespace,
+			"server": t.client.Server, "namespace": t.Namespace, sdk.ReachesLoopback: "false",
 			sdk.UnsupportedCounts: "use a query of a metrics driver, or the traffic driver proxy or haproxy",
 		}}
 		if t.Gateway == "" {
@@ -208,6 +208,16 @@ func (d *Driver) update(ctx context.Context, id string, edit func(*record) (chan
 		return nil, err
 	}
 	return r, nil
+}
+
+// CheckRoute implements sdk.RouteChecker.
+func (d *Driver) CheckRoute(_ context.Context, route sdk.Route) error {
+	t, err := d.target()
+	if err != nil {
+		return err
+	}
+	_, err = translate(&route, nil, t.Gateway, nil)
+	return err
 }
 
 // Apply implements sdk.Traffic.

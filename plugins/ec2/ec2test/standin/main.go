@@ -1,6 +1,6 @@
 // Command standin serves package ec2test on a loopback port for tests of whole programs: standin DIRECTORY. It prints
 // its URL, and ends with its standard input. It throttles, has small pages, lists new machines late, and ignores client
-// tokens.
+// tokens. Its machines have no CloudWatch agent.
 package main
 
 import (
@@ -22,6 +22,7 @@ func main() {
 	cloud := ec2test.New(os.Args[1])
 	defer cloud.Close()
 	usual := ec2test.Behavior{VisibleAfter: 300 * time.Millisecond, ThrottleEach: 7, PageSize: 5, IgnoreTokens: true}
+	usual.NoAgent = true
 	cloud.Behave(usual)
 	mux := http.NewServeMux()
 	mux.Handle("/", cloud)
