@@ -144,7 +144,7 @@ var rules = []rule{
 	checkSticky,          // the traffic driver can keep clients at a revision
 	checkFilters,         // and has the settings of the routes
 	checkRequests,        // a canary gets requests
-	checkTrafficTargets,  // the traffic targets can split and count requests
+	checkTargets,         // the targets can split and count requests, and measure instances
 	warnOfEffects,        // the plan says what happens to data and to access
 }
 

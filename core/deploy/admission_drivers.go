@@ -6,6 +6,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/cluster/secrets"
+	"github.com/instarhq/instar/core/deploy/support"
 	"github.com/instarhq/instar/core/internal/filters"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
@@ -225,61 +226,20 @@ func canHold(r state.Reader, driver string) bool {
 	return can(r, core.DriverTraffic, driver, sdk.CapHold)
 }
 
-// checkTrafficTargets refuses declarations that rely on a feature which a target of their routes lacks. Otherwise a
-// smoke check would pass at the old revision, and a service would look idle and free of errors.
-func checkTrafficTargets(r state.Reader, p *proposal) error {
-	if p.kind != kindApply {
-		return nil // a rollback must stay possible
-	}
-	for _, node := range state.Nodes.All(r) {
-		for _, target := range node.Targets {
-			if target.Kind != core.DriverTraffic || target.Unsupported == (core.Unsupported{}) {
-				continue
-			}
-			for i := range p.services {
-				if err := checkTrafficTarget(&p.services[i], target); err != nil {
-					return err
-				}
-			}
+// checkTargets refuses declarations that rely on a feature which their targets lack.
+func checkTargets(r state.Reader, p *proposal) error {
+	for _, s := range p.services {
+		if p.kind != kindApply || s.spec == nil {
+			continue // a rollback must stay possible
+		}
+
+		service := &support.Service{Name: s.name, Spec: s.spec, Scale: s.scale, IsNew: isReplacing(s)}
+		if err := service.Check(r); err != nil {
+			return err
+		}
+		for _, warning := range service.Warnings(r) {
+			p.warn(s.name, "%s", warning)
 		}
 	}
 	return nil
-}
-
-func checkTrafficTarget(s *proposed, target core.Target) error {
-	if s.spec == nil {
-		return nil
-	}
-	rollout, lacks := &s.spec.Rollout, target.Unsupported
-	for _, route := range s.spec.Routes {
-		if !route.IsCarriedBy(target.Driver, target.Name) {
-			continue
-		}
-		for _, feature := range []struct {
-			name, reason string
-			isUsed       bool
-		}{
-			{
-				"a smoke check", lacks.Split,
-				slices.ContainsFunc(rollout.Smoke, func(c core.SmokeCheck) bool { return c.Route == route.Name }),
-			},
-			{"a canary", lacks.Split, len(rollout.Canary) > 0},
-			{"max_error_rate", lacks.Counts, rollout.MaxErrorRate > 0},
-			{"scaling by requests", lacks.Counts, isScaledByTraffic(s.scale)},
-		} {
-			if feature.isUsed && feature.reason != "" {
-				return core.Errorf(core.CodeInvalid, "service %q has %s, which the traffic target %s %q does not support",
-					s.name, feature.name, target.Driver, target.Name).
-					WithObject(core.KindRoute, route.Name).WithHint("%s", feature.reason)
-			}
-		}
-	}
-	return nil
-}
-
-func isScaledByTraffic(scale *core.ScaleSpec) bool {
-	counted := []core.ScaleMeasure{core.MeasureRequests, core.MeasureInFlight, core.MeasureLatency}
-	return scale != nil &&
-		(slices.ContainsFunc(scale.Targets, func(t core.ScaleTarget) bool { return slices.Contains(counted, t.Measure) }) ||
-			slices.ContainsFunc(scale.Steps, func(s core.ScaleStep) bool { return slices.Contains(counted, s.Measure) }))
 }

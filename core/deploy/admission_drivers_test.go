@@ -7,6 +7,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/deploy/support"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -96,7 +97,7 @@ func TestFeaturesThatATrafficTargetLacks(t *testing.T) {
 		spec := &core.Spec{
 			Rollout: c.rollout, Routes: []core.RouteSpec{{Name: "web", Driver: "kubernetes", Target: c.target}},
 		}
-		err := checkTrafficTarget(&proposed{name: "shop", spec: spec, scale: c.scale},
+		err := (&support.Service{Name: "shop", Spec: spec, Scale: c.scale}).CheckTraffic(
 			core.Target{Driver: "kubernetes", Name: "slices", Unsupported: c.lacks})
 		if (err == nil) != (c.refused == "") || err != nil && !strings.Contains(err.Error(), c.refused) {
 			t.Errorf("%s: got %v, want %q", name, err, c.refused)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/support"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 )
@@ -142,6 +143,9 @@ func (c promises) warnOfPatching() {
 
 	why := cmp.Or(c.driverLacks(sdk.CapContents, sdk.CapArtifacts),
 		c.targetLacks(func(u core.Unsupported) string { return u.Scan }))
+	if can(c.r, core.DriverCompute, s.spec.Compute.Driver, sdk.CapRecipes) {
+		why = support.RecipeGap
+	}
 	if why != "" {
 		c.p.warn(s.name, "its artifact cannot be scanned, so its vulnerabilities are unknown until "+
 			"`instar sbom import FILE -of %s`: %s", s.name, why)

@@ -8,6 +8,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/place"
 	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/deploy/support"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
@@ -112,6 +113,9 @@ func (e *Engine) checkWorkloads(ctx context.Context, r state.Reader, set core.Se
 	targets := planning.ComputeTargets(r)
 	for i := range set.Services {
 		d := &set.Services[i]
+		if err := support.CheckRoutes(ctx, r, e.drivers, d); err != nil && !e.isServing(r, d) {
+			return err
+		}
 		if d.Spec.EveryNode && !e.isServing(r, d) {
 			if err := e.checkEveryNode(ctx, r, d); err != nil {
 				return core.Errorf(core.CodeInvalid, "service %q, %w", d.Name, err).WithObject(core.KindService, d.Name)
@@ -165,7 +169,7 @@ func candidateTargets(r state.Reader, d *core.Declared, targets []place.Target) 
 // askTargets returns the first refusal, if all targets refuse a declaration.
 func askTargets(ctx context.Context, drivers Drivers, d *core.Declared, targets []place.Key) (refusal error) {
 	for _, t := range targets {
-		asked := d.Spec
+		asked := support.Workload(d)
 		asked.Compute.Target = t.Name
 		err := drivers.CheckWorkload(ctx, t.Node, d.Name, &asked)
 		if core.CodeOf(err) != core.CodeInvalid {

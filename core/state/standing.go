@@ -77,6 +77,9 @@ func (s *Standings) Of(inst *core.Instance) (Standing, bool) {
 	runs := running && why == ""
 	if runs && status.Healthy {
 		why = s.reachability.whyUnreachable(inst, &status)
+		if s.shared[core.LeaseID(core.DriverCompute, inst.Driver, inst.Target)].Paused {
+			why = "its health is unknown: its target is paused since a restore"
+		}
 		if why != "" {
 			status.Healthy, status.Unhealthy = false, why
 		}

@@ -237,12 +237,12 @@ func (p *planner) chooseSurplus(g *group, n int) []int {
 	return append(out, p.chooseFromFullest(g.of(classHealthy), n-len(out))...)
 }
 
-// chooseFromFullest picks n of the given instances, one after the other: each time the newest one of the node that has
-// most of them left.
+// chooseFromFullest picks n of the given instances, one after the other: each time the newest one of the zone, or else
+// the node, that has most of them left.
 func (p *planner) chooseFromFullest(healthy []int, n int) (out []int) {
 	nodes := map[string][]int{}
 	for _, i := range slices.SortedFunc(slices.Values(healthy), p.compareNewest) {
-		node := p.v.Instances[i].Node
+		node := cmp.Or(p.v.Instances[i].Status.Zone, p.v.Instances[i].Node)
 		nodes[node] = append(nodes[node], i)
 	}
 	names := sortedKeys(nodes)

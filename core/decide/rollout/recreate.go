@@ -140,7 +140,7 @@ func (p *planner) prepareRecreate(r *core.Rollout) (entered bool) {
 }
 
 // replaceSingle drains the only instance of a service, if it must be replaced and the next one is prepared. An instance
-// on a node that does not answer stays.
+// on a node that does not answer stays, and so does one that its checks do not reach.
 func (p *planner) replaceSingle(revision int) {
 	if !p.v.spec(revision).Single || !p.hasPrepared(revision) || p.v.Data.Moves {
 		return
@@ -149,6 +149,9 @@ func (p *planner) replaceSingle(revision int) {
 	for _, c := range []class{classReplacing, classUnhealthy, classDown} {
 		for _, i := range g.of(c) {
 			if p.v.node(&p.v.Instances[i].Instance).State != NodeReady {
+				continue
+			}
+			if c == classUnhealthy && p.v.Instances[i].Status.Unreached {
 				continue
 			}
 			if c == classReplacing && p.awaitsTrafficNode() {

@@ -18,6 +18,29 @@ func (p *planner) isReplacementAsked(inst *Instance) bool {
 
 func (i *Instance) isUrgent() bool { return i.Status.Drift != nil && i.Status.Drift.Urgent }
 
+// withoutStopping removes the instances that their backend is ending from the members of a pool, if another instance
+// takes their requests.
+func (p *planner) withoutStopping(members []int, route *core.RouteSpec) []int {
+	isStopping := func(i int) bool {
+		drift := p.v.Instances[i].Status.Drift
+		return drift != nil && drift.Stopping
+	}
+	if !slices.ContainsFunc(members, isStopping) {
+		return members
+	}
+
+	others := slices.Clone(members)
+	for revision, r := range p.assignRoles() {
+		if r.serves && p.v.routeSpec(revision, route.Name) != nil {
+			others = append(others, p.servingInstances(revision)...)
+		}
+	}
+	if len(slices.DeleteFunc(others, isStopping)) == 0 {
+		return members
+	}
+	return slices.DeleteFunc(members, isStopping)
+}
+
 // isRolling reports whether a rollout replaces instances within its own bounds now.
 func (p *planner) isRolling() bool {
 	r := p.v.currentRollout()
@@ -113,6 +136,10 @@ func (p *planner) canDrainFirst(i int, g *group, count int) bool {
 	if !hasNoSurge(spec) || p.budget != nil || p.v.node(&inst.Instance).DrainReason != "" || p.isPaused(inst.Revision) {
 		return false
 	}
+	if inst.Status.Obstacle != "" {
+		return false
+	}
+
 	least := count - max(1, spec.MaxUnavailable.Down(count))
 	if inst.Reason == "" {
 		least = max(least, 1)

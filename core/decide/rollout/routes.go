@@ -193,7 +193,7 @@ func (p *planner) servingInstances(revision int) []int {
 // endpoints returns the endpoints of a revision's pool: its healthy instances. If noneServes, no instance of the
 // service is healthy, and the pool gets all that once were: perhaps one of them serves.
 func (p *planner) endpoints(revision int, noneServes bool, spec *core.RouteSpec) []core.Endpoint {
-	g, members := p.group(revision), p.servingInstances(revision)
+	g, members := p.group(revision), p.withoutStopping(p.servingInstances(revision), spec)
 	if noneServes {
 		members = slices.DeleteFunc(slices.Concat(g.of(classUnhealthy), g.of(classUnreachable), g.of(classDown)),
 			p.isDrainedNow)

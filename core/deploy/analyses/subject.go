@@ -16,6 +16,7 @@ import (
 	"github.com/instarhq/instar/core/decide/measure"
 	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/deploy/support"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 )
@@ -135,7 +136,9 @@ func (s *subject) comparable() (http, latency bool) {
 			routes = slices.Concat(routes, rollout.LinkRoutes(rev.Service, &rev.Spec, link))
 		}
 		for i := range routes {
-			if route := &routes[i]; exists && route.Protocol == core.ProtocolHTTP {
+			route := &routes[i]
+			isCounted := route.Protocol == core.ProtocolHTTP && support.WhyUncounted(s.view, route) == ""
+			if exists && isCounted {
 				http = true
 				latency = latency && s.countsLatencies(route.Driver)
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/findings"
 	"github.com/instarhq/instar/core/state/loop"
+	"github.com/instarhq/instar/sdk"
 )
 
 const (
@@ -155,7 +156,8 @@ func (a *leaseAssigner) decide(r state.Reader) []core.Lease {
 		for _, t := range node.Targets {
 			// The scope is unknown while a driver starts.
 			isShared := t.Scope == core.ScopeCluster || t.Scope == "" && state.Leases.Seq(r, t.ID()) != 0
-			if !isShared || t.Kind == core.DriverMetrics {
+			isOnlyRead := t.Kind == core.DriverMetrics && !state.HasCapability(r, t.Kind, t.Driver, string(sdk.CapWrite))
+			if !isShared || isOnlyRead {
 				continue
 			}
 			id := core.LeaseID(t.Kind, t.Driver, t.Name)

@@ -103,7 +103,8 @@ func Alone(r state.Reader, node string) string {
 	return "no other node carries route " + routes[0]
 }
 
-// SoleRoutes returns the sorted names of the routes that only this node carries.
+// SoleRoutes returns the sorted names of the routes that only this node carries. A shared target forwards without the
+// holder of its lease.
 func SoleRoutes(r state.Reader, node string) []string {
 	targets := trafficTargets(r)
 	var routes []string
@@ -117,7 +118,7 @@ func SoleRoutes(r state.Reader, node string) []string {
 			if !t.Healthy || !route.Spec.IsCarriedBy(t.Driver, t.Name) || route.Removed {
 				continue
 			}
-			here, elsewhere = here || t.Node == node, elsewhere || t.Node != node
+			here, elsewhere = here || t.Node == node, elsewhere || t.Node != node || t.Shared
 		}
 		if here && !elsewhere {
 			routes = append(routes, name)

@@ -38,6 +38,9 @@ func (c *carrier) ensureApplied(stored *core.Route) (*sdk.Observation, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := c.checkLoopback(stored); err != nil {
+		return nil, err
+	}
 	way := c.reachable(stored)
 	route := way.Route
 	if c.applied == stored.Generation && c.number > stored.Generation {

@@ -44,6 +44,7 @@ type computeTarget struct {
 	shared     bool          // of cluster scope
 	cancel     context.CancelFunc
 	compared   atomic.Int64 // end of the first comparison of all instances, in Unix nanoseconds; 0: not yet
+	readiness  sync.Map     // *sdk.Readiness by running instance, while Watch is connected
 
 	mu        sync.Mutex
 	activeCtx context.Context // while this node manages the target; nil: it does not
@@ -66,6 +67,7 @@ func (c *computeTarget) watch(ctx context.Context) {
 			began := time.Now()
 			c.compareSoon() // events before this call are lost
 			err = driver.Watch(ctx, c.handleEvent)
+			c.readiness.Clear()
 			if time.Since(began) > time.Minute {
 				pause.Reset()
 			}
@@ -84,6 +86,7 @@ func (c *computeTarget) handleEvent(seen sdk.Instance) error {
 	if seen.Cluster != c.agent.cfg.Cluster {
 		return nil
 	}
+	c.noteReadiness(&seen)
 	if w := c.agent.workerOf(seen.ID); w != nil && w.target == c {
 		w.observe(seen)
 		if w.mayHaveDrifted(&seen) {
@@ -105,6 +108,8 @@ func (c *computeTarget) compareSoon() {
 // compare compares the driver's instances with the store after each connection to the driver, and at intervals. An
 // instance is an orphan if two successive comparisons do not find it in the store.
 func (c *computeTarget) compare(ctx context.Context) {
+	c.agent.group.Go(func() { c.watchObstacles(ctx) })
+
 	var suspects map[string]bool
 	var next time.Duration
 	for {

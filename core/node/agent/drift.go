@@ -1,11 +1,13 @@
 package agent
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/node/agent/report"
+	"github.com/instarhq/instar/core/platform/cause"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -58,7 +60,7 @@ func (w *worker) updateDrift(seen *sdk.Instance, version string, now time.Time) 
 	}
 	drift := driftOf(s, seen, version, now)
 	foreign := seen.Drift == nil && s.Fingerprint != "" && s.FingerprintBy != version
-	if sameDrift(s.Drift, drift) && !foreign {
+	if sameDrift(s.Drift, drift) && !foreign && !hasOtherFacts(s, seen) {
 		return report.Observation{}, false
 	}
 	if foreign {
@@ -72,6 +74,7 @@ func (w *worker) updateDrift(seen *sdk.Instance, version string, now time.Time) 
 			"fingerprint", seen.Fingerprint, "made_with", s.Fingerprint)
 	}
 	s.Drift, s.Updated = drift, now
+	s.Zone, s.Uncompared = cmp.Or(seen.Zone, s.Zone), whyUncompared(seen)
 	return w.observation(*s), true
 }
 
@@ -88,6 +91,7 @@ func driftOf(s *core.InstanceStatus, seen *sdk.Instance, version string, now tim
 			return nil
 		}
 		drift.Message, drift.Urgent = strings.Join(seen.Drift.Changes, "; "), seen.Drift.Urgent
+		drift.Stopping = seen.Drift.Stopping
 		if !seen.Drift.Since.IsZero() {
 			drift.Since = seen.Drift.Since.UTC()
 		}
@@ -108,7 +112,7 @@ func sameDrift(a, b *core.Drift) bool {
 	if a == nil || b == nil {
 		return a == b
 	}
-	return a.Message == b.Message && a.Since.Equal(b.Since) && a.Urgent == b.Urgent
+	return a.Message == b.Message && a.Since.Equal(b.Since) && a.Urgent == b.Urgent && a.Stopping == b.Stopping
 }
 
 // mayHaveDrifted reports whether an event differs from the known drift of the instance.
@@ -118,8 +122,26 @@ func (w *worker) mayHaveDrifted(seen *sdk.Instance) bool {
 	if seen.State != sdk.StateRunning || w.status.Phase < core.InstanceRunning || w.inst.Run != "" {
 		return false
 	}
+	if hasOtherFacts(&w.status, seen) {
+		return true
+	}
 	if known := w.status.Drift; seen.Drift != nil {
-		return (len(seen.Drift.Changes) > 0) != (known != nil) || known != nil && known.Urgent != seen.Drift.Urgent
+		if known == nil {
+			return len(seen.Drift.Changes) > 0
+		}
+		return len(seen.Drift.Changes) == 0 || known.Urgent != seen.Drift.Urgent || known.Stopping != seen.Drift.Stopping
 	}
 	return (seen.Fingerprint != w.status.Fingerprint) != (w.status.Drift != nil)
+}
+
+// hasOtherFacts reports whether the status lacks the zone of an instance, or the reason why its drift is unknown.
+func hasOtherFacts(s *core.InstanceStatus, seen *sdk.Instance) bool {
+	return cmp.Or(seen.Zone, s.Zone) != s.Zone || !cause.IsSame(s.Uncompared, whyUncompared(seen))
+}
+
+func whyUncompared(seen *sdk.Instance) string {
+	if seen.Drift == nil {
+		return ""
+	}
+	return shortened(seen.Drift.Unknown)
 }

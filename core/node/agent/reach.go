@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net/netip"
 	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/targets"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -159,4 +161,52 @@ func (c *carrier) renumber(route *core.Route) (*core.Route, error) {
 		next = max(next, seen.Generation+1)
 	}
 	return withGeneration(route, next), nil
+}
+
+// checkReach refuses an address on a loopback interface for a data plane on another machine. That would accept it, and
+// fail all its requests.
+func checkReach(t *core.Target, address string) error {
+	if t.Unsupported.Loopback == "" {
+		return nil
+	}
+	parsed, err := netip.ParseAddrPort(address)
+	if err == nil && parsed.Addr().IsLoopback() {
+		return sdk.InvalidConfig("", "%s cannot reach instances at %s: %s", t.ID(), parsed.Addr(), t.Unsupported.Loopback)
+	}
+	return nil
+}
+
+// checkLoopback is checkReach for the endpoints that get the requests of a route.
+func (c *carrier) checkLoopback(route *core.Route) (err error) {
+	id := core.LeaseID(core.DriverTraffic, c.key.target.driver, c.key.target.name)
+	target, _ := targets.Find(c.agent.cfg.Host.Targets(), id)
+	for _, pool := range route.Pools {
+		for _, e := range pool.Endpoints {
+			if pool.Weight > 0 {
+				err = cmp.Or(err, checkReach(&target, e.Address))
+			}
+		}
+	}
+	return err
+}
+
+// checkRoutable is checkReach for a new instance of a rollout, which then fails before its deadline.
+func (w *worker) checkRoutable() (err error) {
+	view, inst, status := w.agent.view(), w.instance(), w.currentStatus()
+	svc, _ := state.Services.Get(view, inst.Service)
+	if inst.Revision == svc.Active || status.Verified || w.isTask() {
+		return nil
+	}
+
+	revision, _ := state.Revisions.Get(view, w.revisionID())
+	for id, lease := range state.Leases.All(view) {
+		holder, _ := state.Nodes.Get(view, lease.Node)
+		target, _ := targets.Find(holder.Targets, id)
+		for _, route := range revision.Spec.Routes {
+			if route.IsCarriedBy(target.Driver, target.Name) && !lease.GivenUp {
+				err = cmp.Or(err, checkReach(&target, status.Addresses[route.Port]))
+			}
+		}
+	}
+	return err
 }

@@ -13,6 +13,11 @@ import (
 
 // serve watches a running instance until it ends or is lost, or ctx ends.
 func (w *worker) serve(ctx context.Context) {
+	if err := w.checkRoutable(); err != nil {
+		w.fail(ctx, core.InstanceFailed, core.Failure{Message: err.Error(), Permanent: true})
+		return
+	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	var checks sync.WaitGroup
 	defer checks.Wait()
@@ -47,8 +52,8 @@ func (w *worker) check(ctx context.Context) {
 	w.recoverIP(ctx, &revision.Spec)
 	health.Run(ctx, health.Subject{
 		Checks: revision.Spec.Health, Addresses: status.Addresses, Routes: revision.Spec.Routes,
-		Command: w.newHealthCommand(), Freezes: &w.freezes, AllowLoopback: w.allowLoopback,
-		Last:    health.Verdict{Healthy: status.Healthy, Reason: status.Unhealthy},
+		Command: w.newHealthCommand(), Freezes: &w.freezes, AllowLoopback: w.allowLoopback, Backend: w.backend(),
+		Last:    health.Verdict{Healthy: status.Healthy, Reason: status.Unhealthy, Unreached: status.Unreached},
 		Awaited: revision.Spec.Rollout.Strategy == core.StrategyRecreate,
 	}, w.setVerdict)
 }
@@ -95,6 +100,7 @@ func (w *worker) reportVerdict(v health.Verdict) {
 	w.log.Debug("health changed", "healthy", v.Healthy, "reason", v.Reason)
 	w.advance(w.phase(), func(s *core.InstanceStatus) {
 		s.Healthy, s.Unhealthy, s.HealthySince = v.Healthy, v.Reason, time.Time{}
+		s.Unreached = v.Unreached
 		if v.Healthy {
 			s.HealthySince, s.Verified = s.Updated, true
 		}

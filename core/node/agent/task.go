@@ -20,6 +20,7 @@ func asTask(r state.Reader, id string, spec *sdk.InstanceSpec) error {
 		return err
 	}
 	spec.Command, spec.Terminal = run.Command, run.Terminal
+	spec.Checks, spec.Overlaps = nil, false
 	if run.Terminal {
 		spec.Env = maps.Clone(spec.Env)
 		if spec.Env == nil {

@@ -21,8 +21,9 @@ const (
 
 // checkRequest asks a node whether it would run a declaration.
 type checkRequest struct {
-	Service string    `json:"service"`
-	Spec    core.Spec `json:"spec"`
+	Service string          `json:"service"`
+	Spec    core.Spec       `json:"spec"`
+	Route   *core.RouteSpec `json:"route,omitempty"` // instead of the other fields
 }
 
 type checkAnswer struct {
@@ -33,15 +34,32 @@ type checkAnswer struct {
 func (x *Exchange) CheckWorkload(ctx context.Context, node, service string, spec *core.Spec) error {
 	checked := core.Spec{
 		Artifact: spec.Artifact, Compute: spec.Compute, Ports: spec.Ports, Resources: spec.Resources, Volumes: spec.Volumes,
-		Names: spec.Names, Project: spec.Project,
+		Names: spec.Names, Project: spec.Project, Health: spec.Health, Single: spec.Single,
+		Rollout: core.RolloutSpec{Strategy: spec.Rollout.Strategy},
 	}
+	return x.checkOn(ctx, node, checkRequest{Service: service, Spec: checked})
+}
+
+// CheckRoute implements support.RouteChecker. The route names its target.
+func (x *Exchange) CheckRoute(ctx context.Context, node string, route core.RouteSpec) error {
+	route.Filters = nil
+	if route.TLS.IsManaged() {
+		route.TLS = nil // its files do not exist yet
+	}
+	return x.checkOn(ctx, node, checkRequest{Route: &route})
+}
+
+func (x *Exchange) checkOn(ctx context.Context, node string, asked checkRequest) error {
 	if node == "" || node == x.Node {
-		return x.checkHere(ctx, service, checked)
+		if asked.Route != nil {
+			return x.checkRouteHere(ctx, *asked.Route)
+		}
+		return x.checkHere(ctx, asked.Service, asked.Spec)
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkLimit)
 	defer cancel()
 	var answer checkAnswer
-	if err := x.ask(ctx, node, checkPath, checkRequest{service, checked}, &answer); err != nil || answer.Refusal == "" {
+	if err := x.ask(ctx, node, checkPath, asked, &answer); err != nil || answer.Refusal == "" {
 		return err
 	}
 	return core.Errorf(core.CodeInvalid, "%s", answer.Refusal)
@@ -79,6 +97,17 @@ func (x *Exchange) checkHere(ctx context.Context, service string, spec core.Spec
 	return nil
 }
 
+func (x *Exchange) checkRouteHere(ctx context.Context, route core.RouteSpec) error {
+	driver, err := x.Host.Traffic(route.Driver, route.Target)
+	checker, ok := driver.(sdk.RouteChecker)
+	if err != nil || !ok {
+		return core.Errorf(core.CodeUnavailable, "node %s has no target of the driver %s that checks routes",
+			x.Node, route.Driver)
+	}
+	checked := driverhost.Route(core.Route{Name: route.Name, Generation: 1, Spec: route})
+	return driverhost.Error(checker.CheckRoute(ctx, checked))
+}
+
 // checkNames refuses names if they cannot work on this node.
 func (x *Exchange) checkNames(ctx context.Context, spec *core.Spec) error {
 	if len(spec.Names) == 0 {
@@ -99,7 +128,7 @@ func (x *Exchange) checkFor(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var answer checkAnswer
-	if err := x.checkHere(r.Context(), asked.Service, asked.Spec); core.CodeOf(err) == core.CodeInvalid {
+	if err := x.checkOn(r.Context(), "", asked); core.CodeOf(err) == core.CodeInvalid {
 		answer.Refusal = err.Error()
 	}
 	_ = json.NewEncoder(w).Encode(answer) // the other member notices a broken answer

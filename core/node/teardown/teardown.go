@@ -114,8 +114,8 @@ func (t *teardown) count(add func(*Torn)) {
 func (t *teardown) target(
 	ctx context.Context, host *driverhost.Host, record *datadir.Node, target *datadir.Target,
 ) error {
-	err := host.Open(ctx, driverhost.TargetConfig(*target))
-	if err == nil {
+	isOpen, err := host.OpenAsBefore(ctx, driverhost.TargetConfig(*target))
+	if isOpen {
 		t.count(func(torn *Torn) { torn.Targets++ })
 		isShared := slices.ContainsFunc(host.Targets(), func(open core.Target) bool {
 			return open.Kind == target.Kind && open.Driver == target.Driver && open.Scope == core.ScopeCluster

@@ -34,6 +34,8 @@ type Report struct {
 	Requests map[string]Requests `json:"requests,omitempty"`
 	// Uncopied says why this node has no copy of artifacts that it must keep.
 	Uncopied map[core.Digest]string `json:"uncopied,omitempty"`
+	// Unmeasured says, by service, why a usage by which it scales is unknown.
+	Unmeasured map[string]string `json:"unmeasured,omitempty"`
 }
 
 // Requests counts requests.
@@ -53,6 +55,8 @@ type Config struct {
 	DriverDirs func() []string
 	// Uncopied returns that field of the Report. It may be nil.
 	Uncopied func() map[core.Digest]string
+	// Unmeasured returns that field of the Report. It may be nil.
+	Unmeasured func() map[string]string
 }
 
 // Reporter makes the report of this node, and asks for those of the others.
@@ -130,6 +134,9 @@ func (r *Reporter) own(ctx context.Context) *Report {
 			r.latest = &Report{Usage: r.usage(view), Expiries: r.expiries(view), Requests: r.requests()}
 			if r.cfg.Uncopied != nil {
 				r.latest.Uncopied = r.cfg.Uncopied()
+			}
+			if r.cfg.Unmeasured != nil {
+				r.latest.Unmeasured = r.cfg.Unmeasured()
 			}
 			r.at = time.Now()
 		}

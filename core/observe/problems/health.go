@@ -10,6 +10,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/targets"
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
@@ -68,7 +69,7 @@ func healthRisks(v *state.View, now time.Time) (out []core.Risk) {
 
 // failureRisks returns at most one problem: the best explanation of why instances do not serve.
 func (h *health) failureRisks(v *state.View, now time.Time) []core.Risk {
-	if !h.mustServe() {
+	if !h.mustServe() || targets.WhyPaused(v, h.svc.Name) != "" {
 		return nil
 	}
 	for i := range h.Unwell {
@@ -134,6 +135,8 @@ func (h *health) unhealthyRisk(v *state.View, inst *state.UnwellInstance) (r cor
 		if spec := activeSpec(v, h.svc); !spec.Single && len(spec.Volumes) == 0 {
 			r.Next = "replaces its instances on other nodes when the node counts as down"
 		}
+	case reported.Unreached:
+		r = h.unreachedRisk(v, inst)
 	case reported.Healthy:
 		r = h.risk(core.ProblemInstanceUnreachable, firewallHint(inst.Node), "requests do not reach node "+inst.Node)
 	case reported.Phase == core.InstanceCreating:

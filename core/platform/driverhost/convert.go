@@ -100,6 +100,14 @@ func InstanceSpec(
 		Resources: sdk.Resources{CPU: r.Spec.Resources.CPU, Memory: r.Spec.Resources.Memory},
 		Grace:     r.Spec.Grace.Std(),
 	}
+	strategy := r.Spec.Rollout.Strategy
+	spec.Overlaps = !r.Spec.Single && strategy != "" && strategy != core.StrategyRecreate
+	for _, c := range r.Spec.Health {
+		spec.Checks = append(spec.Checks, sdk.HealthCheck{
+			Type: string(c.Type), Port: c.Port, Path: c.Path, Headers: c.Headers, Status: c.Status,
+			Interval: c.Interval.Std(), Timeout: c.Timeout.Std(), Failures: c.Failures,
+		})
+	}
 	for _, p := range r.Spec.Ports {
 		spec.Ports = append(spec.Ports, sdk.Port{Name: p.Name, Number: p.Number})
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/support"
 	"github.com/instarhq/instar/core/platform/scanner"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
@@ -170,7 +171,7 @@ func (m *Maker) store(
 	id := core.BillID(driver, artifact.Digest)
 	_, updateErr := m.State.Update(ctx, meta, func(tx *state.Tx) error {
 		before, _ := state.SBOMs.Get(tx, id)
-		if isFinal(&before) {
+		if isFinal(tx, &before) {
 			return nil // another node has written it
 		}
 		now := sbom
@@ -179,6 +180,9 @@ func (m *Maker) store(
 		}
 		now.Format, now.Driver, now.Digest, now.Source, now.Node = core.Format, driver, artifact.Digest,
 			artifact.Source, m.Node
+		if lacksRecipeGap(tx, &now) {
+			now.Complete, now.Unread = false, support.RecipeGap
+		}
 		if err == nil && now.IsOutdated() { // this node's scanner is still the old one
 			now.Failures = before.Failures + 1
 			now.Again = m.Now().Add(retry.Delay(firstRetry, lastRetry, now.Failures)).UTC().Round(0)

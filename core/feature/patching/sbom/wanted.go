@@ -10,6 +10,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk"
 )
 
 // wanted is an artifact that needs an SBOM.
@@ -42,12 +43,20 @@ func openOf(r state.Reader, node string) map[string]*wanted {
 	return selectWanted(r, func(id string) bool {
 		sbom, there := state.SBOMs.Get(r, id)
 		needsScanner := there && sbom.Again.IsZero()
-		return !isFinal(&sbom) && (own.Scans || !needsScanner)
+		return !isFinal(r, &sbom) && (own.Scans || !needsScanner)
 	})
 }
 
 // isFinal reports whether no scan needs to replace an SBOM.
-func isFinal(sbom *core.Bill) bool { return sbom.Document != "" && !sbom.IsOutdated() }
+func isFinal(r state.Reader, sbom *core.Bill) bool {
+	return sbom.Document != "" && !sbom.IsOutdated() && !lacksRecipeGap(r, sbom)
+}
+
+// lacksRecipeGap reports whether a scan counts as complete, although the artifact does not contain what runs.
+func lacksRecipeGap(r state.Reader, sbom *core.Bill) bool {
+	return sbom.Origin == core.BillScanned && sbom.Complete &&
+		state.HasCapability(r, core.DriverCompute, sbom.Driver, string(sdk.CapRecipes))
+}
 
 func selectWanted(r state.Reader, keep func(id string) bool) map[string]*wanted {
 	selected := map[string]*wanted{}
@@ -139,7 +148,7 @@ func isReady(r state.Reader, node string) bool {
 // change.
 func (w *wanted) isDue(r state.Reader, node string, now time.Time) (due bool, at time.Time) {
 	sbom, there := state.SBOMs.Get(r, w.id())
-	if isFinal(&sbom) {
+	if isFinal(r, &sbom) {
 		return false, time.Time{}
 	}
 	maker, scans := w.maker(r, sbom.Failures)

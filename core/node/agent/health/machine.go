@@ -29,6 +29,8 @@ const (
 type Verdict struct {
 	Healthy bool
 	Reason  string // describes the last failed check; empty while healthy, and at first
+	// Unreached: the checks do not get through to the instance.
+	Unreached bool
 }
 
 // Machine is the state of one check. Observe takes the result of a probe; Verdict and Next follow from all results.
@@ -68,7 +70,7 @@ func (m *Machine) Observe(at time.Time, failure error) bool {
 	case m.verdict.Healthy && errors.Is(failure, ErrUnknown):
 		return false // an instance that serves stays in traffic (I10)
 	}
-	return m.fail(at, failure.Error())
+	return m.fail(at, failure)
 }
 
 func (m *Machine) pass(at time.Time) bool {
@@ -92,15 +94,19 @@ func (m *Machine) healthyFor() time.Duration {
 	return 0
 }
 
-func (m *Machine) fail(at time.Time, reason string) bool {
+func (m *Machine) fail(at time.Time, failure error) bool {
+	reason, unreached := failure.Error(), errors.As(failure, new(unreachedError))
 	m.failures++
+	if errors.As(failure, new(notReadyError)) {
+		m.failures = max(m.failures, m.check.Failures)
+	}
 	m.passing = time.Time{}
 	if m.failures < m.check.Failures || (!m.passed && m.starting(at)) {
 		return false
 	}
-	if m.verdict.Healthy || m.verdict.Reason == "" ||
+	if m.verdict.Healthy || m.verdict.Reason == "" || m.verdict.Unreached != unreached ||
 		(at.Sub(m.reasonAt) >= reasonEvery && !cause.IsSame(m.verdict.Reason, reason)) {
-		m.verdict, m.reasonAt = Verdict{Reason: reason}, at
+		m.verdict, m.reasonAt = Verdict{Reason: reason, Unreached: unreached}, at
 		return true
 	}
 	return false

@@ -266,8 +266,17 @@ func accepted(want []int, status int) bool {
 	return slices.Contains(want, status)
 }
 
-// causeOf removes the local port, which changes with every probe, from a network error.
+// causeOf returns the cause of a network error. It is a dialError if there was no connection.
 func causeOf(err error, timeout time.Duration) error {
+	op, ok := errors.AsType[*net.OpError](err)
+	if ok && op.Op == "dial" {
+		return dialError{withoutPort(err, timeout)}
+	}
+	return withoutPort(err, timeout)
+}
+
+// withoutPort removes the local port, which changes with every probe, from a network error.
+func withoutPort(err error, timeout time.Duration) error {
 	var netErr net.Error
 	if errors.Is(err, os.ErrDeadlineExceeded) || (errors.As(err, &netErr) && netErr.Timeout()) {
 		return fmt.Errorf("no answer within %s", timeout)

@@ -22,6 +22,7 @@ type Subject struct {
 	Last    Verdict  // the verdict that was reported before a restart, or zero
 	Awaited bool     // requests wait for it, so it is probed often until a probe passes
 	Freezes *Freezes // nil: it is never frozen
+	Backend Backend  // nil: it runs on this node
 	// AllowLoopback returns the prober for a check with that attribute.
 	AllowLoopback func(port string, probe Prober) Prober
 }
@@ -64,6 +65,9 @@ func runCheck(ctx context.Context, check core.HealthCheck, subject Subject, chan
 	}
 	if check.AllowLoopback {
 		probe = subject.AllowLoopback(check.Port, probe)
+	}
+	if subject.Backend != nil {
+		probe = newRemoteProber(subject, probe)
 	}
 	m := NewMachine(check, subject.Last, time.Now())
 	m.awaited = subject.Awaited
@@ -141,6 +145,7 @@ func (j *jury) say(i int, v Verdict) {
 		if v.Healthy {
 			continue
 		}
+		joined.Unreached = v.Unreached && (joined.Healthy || joined.Unreached)
 		joined.Healthy = false
 		if joined.Reason == "" {
 			joined.Reason = v.Reason

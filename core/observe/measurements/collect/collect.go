@@ -36,6 +36,7 @@ type Config struct {
 type Collector struct {
 	cfg     Config
 	history *measure.History
+	gaps    gaps
 	answers chan struct{} // one value for each answer to another node that is in progress
 
 	counters  map[routeKey][]counter   // from the previous pass; used only by pass

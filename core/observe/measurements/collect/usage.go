@@ -41,6 +41,7 @@ func (c *Collector) follow(ctx context.Context, t core.Target) {
 		if err == nil {
 			err = driver.Usage(ctx, measure.Step, func(samples []sdk.Usage) error {
 				reason = ""
+				c.gaps.note(&t, samples, "")
 				c.noteUsage(last, samples, time.Now())
 				return nil
 			})
@@ -50,6 +51,7 @@ func (c *Collector) follow(ctx context.Context, t core.Target) {
 		}
 		if err != nil && err.Error() != reason {
 			reason = err.Error()
+			c.gaps.note(&t, nil, reason)
 			c.cfg.Logger.Debug("cannot measure instances, trying on", "driver", t.Driver, "target", t.Name, "error", err)
 		}
 	}

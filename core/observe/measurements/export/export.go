@@ -109,6 +109,12 @@ func stores(view *state.View, node string, t *core.Target) bool {
 	if t.Kind != core.DriverMetrics {
 		return false
 	}
+	// The samples of a trial restore would mix with those of the original cluster, which may scale by them.
+	lease, _ := state.Leases.Get(view, t.ID())
+	if lease.Paused || t.Scope == core.ScopeCluster && state.IsFrozen(view) {
+		return false
+	}
+
 	driver, ok := state.Drivers.Get(view, core.DriverID(node, t.Kind, t.Driver))
 	return ok && slices.Contains(driver.Capabilities, string(sdk.CapWrite))
 }
