@@ -96,6 +96,8 @@ func TestTableOfComputeDrivers(t *testing.T) {
 			switch {
 			case feature == "feature":
 				cells = append(cells, "`"+d.name+"`")
+			case feature == "scans" && strings.Contains(read("plugins/"+d.dir+"/driver.go"), "sdk.CapRecipes"):
+				cells = append(cells, "its providers")
 			case feature == "uploads" && core.Compute{Driver: d.name}.TakesUploads(),
 				declared.MatchString(read("plugins/" + d.dir + "/driver.go")):
 				cells = append(cells, "yes")

@@ -47,7 +47,8 @@ func TestComputeConformance(t *testing.T) {
 
 func computeFixture(t sdktest.T) sdktest.ComputeFixture {
 	is := func(check string) bool { return strings.Contains(t.Name(), check) }
-	r := newRig(t, compute.New, fmt.Sprintf(`, "host_volumes": true, "split_logs": %t`, is("logs/in-order")))
+	r := newRig(t, compute.New,
+		fmt.Sprintf(`, "health": "kubelet", "host_volumes": true, "split_logs": %t`, is("logs/in-order")))
 	r.Soon = 20 * time.Second
 	if is("/watch/") {
 		r.Soon = patience // the time includes work of the kubelet, which all checks share
@@ -122,6 +123,10 @@ func (r routable) Apply(ctx context.Context, route sdk.Route) error {
 		route.Pools[p].Endpoints = moved
 	}
 	return r.Traffic.Apply(ctx, route)
+}
+
+func (r routable) CheckRoute(ctx context.Context, route sdk.Route) error {
+	return r.Traffic.(sdk.RouteChecker).CheckRoute(ctx, route)
 }
 
 func (r routable) Observe(ctx context.Context, id string) (sdk.Observation, error) {

@@ -173,18 +173,21 @@ func (w *worker) confirmVolumes(ctx context.Context, spec *sdk.InstanceSpec) (re
 	return release, err
 }
 
-// awaitTurn waits until the instance may start. It reports that the instance is prepared.
+// awaitTurn waits until the instance may start. It reports whether the instance is prepared.
 func (w *worker) awaitTurn(ctx context.Context) error {
 	if !w.instance().Waits {
 		return nil
 	}
-	w.advance(0, func(s *core.InstanceStatus) { s.Prepared = true })
-	select {
-	case <-w.turn:
-		w.began = time.Now()
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
+	for {
+		w.reportPrepared(ctx)
+		select {
+		case <-w.turn:
+			w.began = time.Now()
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(preparedEvery):
+		}
 	}
 }
 
@@ -208,7 +211,7 @@ func (w *worker) reportCreated(ctx context.Context, made sdk.Instance, version s
 	isGuarded := w.guardCreated(ctx) // before a route can know the instance
 	w.advance(core.InstanceRunning, func(s *core.InstanceStatus) {
 		s.Addresses, s.Fingerprint, s.FingerprintBy = made.Addresses, made.Fingerprint, version
-		s.Unhealthy, s.Guarded, s.IP = "", isGuarded, made.IP
+		s.Unhealthy, s.Guarded, s.IP, s.Zone = "", isGuarded, made.IP, made.Zone
 	})
 }
 
@@ -227,6 +230,8 @@ func (w *worker) spec(ctx context.Context) (sdk.InstanceSpec, error) {
 		}
 	}
 	spec, err := driverhost.InstanceSpec(w.agent.cfg.Cluster, w.agent.cfg.Generation, inst, revision, configs)
+	svc, _ := state.Services.Get(view, inst.Service)
+	spec.Overlaps = spec.Overlaps || svc.Count > 1 && !revision.Spec.Single
 	if err == nil && w.isTask() {
 		err = asTask(view, inst.Run, &spec)
 	}

@@ -89,6 +89,10 @@ func (t *target) send(ctx context.Context, s *session, config json.RawMessage) e
 	err := description.Check(s.desc.Target, fitted) // a careless driver would ignore a misspelled restriction
 	if err == nil {
 		err = s.configure(ctx, t.request(fitted))
+		if err == nil {
+			t.keepAccepted(config)
+		}
+
 	}
 	t.mu.Lock()
 	outdated := t.outdated

@@ -1,6 +1,7 @@
 package targets
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -47,6 +48,38 @@ func Risks(r state.Reader) (out []core.Risk) {
 					"instar target accept %s -node %[1]s", node, v.ID),
 			})
 		}
+	}
+	for name := range state.Services.All(r) {
+		out = append(out, derivedBackendRisks.Of(r, name)...)
+	}
+	return out
+}
+
+var derivedBackendRisks = state.DerivePerService(readBackendRisks)
+
+// readBackendRisks returns what the backends of a service's running instances cannot do for them.
+func readBackendRisks(r state.Reader, svc *core.Service) (out []core.Risk) {
+	var obstacle, uncompared string
+	for id, inst := range state.Instances.By(r, state.ByService, svc.Name) {
+		status, _ := state.InstanceStatuses.Get(r, id)
+		isCurrent := inst.Revision == svc.Active && inst.Desired == core.DesiredRun
+		if isCurrent && !status.Phase.Over() {
+			obstacle, uncompared = cmp.Or(obstacle, status.Obstacle), cmp.Or(uncompared, status.Uncompared)
+		}
+	}
+
+	if obstacle != "" {
+		out = append(out, core.Risk{
+			Code: core.ProblemIrreplaceable, Severity: core.SeverityWarning, Service: svc.Name,
+			Message: "service " + svc.Name + " could not replace an instance: " + obstacle,
+			Hint:    "remove the cause at the backend, or apply a revision that can start",
+		})
+	}
+	if uncompared != "" {
+		out = append(out, core.Risk{
+			Code: core.ProblemUnobserved, Severity: core.SeverityNotice, Service: svc.Name, Subject: "drift",
+			Message: "it is unknown whether service " + svc.Name + " has drifted: " + uncompared,
+		})
 	}
 	return out
 }
