@@ -131,8 +131,16 @@ func newerAttributes(s *proposed) []attribute {
 		{core.LevelKeeping, "allow_loopback", isNew && slices.ContainsFunc(rev.Health, allowsLoopback)},
 		{core.LevelKeeping, "derive in a patch block", s.patch != nil && s.patch.Derive},
 		{core.LevelKeeping, "start_deadline", isNew && rollout.StartDeadline != 0},
+		{core.LevelVerified, "in_order or may_complete", isNew && (rev.InOrder || rev.MayComplete)},
+		{core.LevelVerified, "limits_only", isNew && rev.LimitsOnly},
+		{core.LevelVerified, "allow_closed or keep_unhealthy", isNew && slices.ContainsFunc(rev.Health, isLenient)},
+		{core.LevelVerified, "local or must_exist", isNew && slices.ContainsFunc(rev.Volumes, describesSource)},
 	}
 }
+
+func isLenient(c core.HealthCheck) bool { return c.AllowClosed || c.KeepUnhealthy }
+
+func describesSource(v core.VolumeSpec) bool { return v.Local || v.MustExist }
 
 func allowsLoopback(c core.HealthCheck) bool { return c.AllowLoopback }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/outside"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/english"
@@ -126,9 +127,9 @@ func (t *takeover) wasNestedWith(ctx context.Context, o *adoption, v core.Volume
 // chooseHolder returns the answer of the one node that has an original; nil if there is none.
 func (t *takeover) chooseHolder(o *adoption, answers []answer) *answer {
 	tied := t.nodeOfData(o.Declared)
-	possible := selectAnswers(answers, func(a answer) bool { return a.mayRun && (tied == "" || a.node == tied) })
+	possible := selectAnswers(answers, func(a answer) bool { return a.MayRun && (tied == "" || a.Node == tied) })
 	holders, elsewhere := selectAnswers(possible, hasData), selectAnswers(answers, hasData)
-	silent := selectAnswers(possible, func(a answer) bool { return a.err != nil })
+	silent := selectAnswers(possible, func(a answer) bool { return a.Err != nil })
 	refusing := selectAnswers(possible, func(a answer) bool {
 		return a.Refusal != "" && (hasData(a) || len(holders) == 0)
 	})
@@ -137,18 +138,19 @@ func (t *takeover) chooseHolder(o *adoption, answers []answer) *answer {
 	switch {
 	case len(silent) > 0:
 		t.refuse(o.Name, "try again when it answers, or exclude it with a constraint; "+startEmpty,
-			"it is unknown whether node %s has %s, the data for volume %s: %v", silent[0].node, o.source, o.id, silent[0].err)
+			"it is unknown whether node %s has %s, the data for volume %s: %v", silent[0].Node, o.source, o.id, silent[0].Err)
 	case len(nodesOf(holders)) > 1:
-		t.refuse(o.Name, "choose the one with the current data for the first apply: "+hintAtConstraint(o.Name, "NODE"),
+		t.refuse(o.Name,
+			"choose the one with the current data for the first apply: "+outside.HintAtConstraint(o.Name, "NODE"),
 			"nodes %s each have %s, the data for volume %s", english.And(nodesOf(holders)), o.source, o.id)
 	case len(refusing) > 0:
-		t.refuse(o.Name, "", "volume %s cannot adopt its data on node %s: %s", o.id, refusing[0].node, refusing[0].Refusal)
+		t.refuse(o.Name, "", "volume %s cannot adopt its data on node %s: %s", o.id, refusing[0].Node, refusing[0].Refusal)
 	case len(holders) > 0:
 		return &holders[0]
 	case len(elsewhere) > 0:
 		t.refuse(o.Name, "let it start there, and move the volume afterwards; "+startEmpty,
 			"%s is on node %s, where the constraints or the other volumes of service %q do not let it run",
-			o.source, elsewhere[0].node, o.Name)
+			o.source, elsewhere[0].Node, o.Name)
 	case o.stored.IsAdopting():
 		t.refuse(o.Name, fmt.Sprintf("to go on with the copy of an earlier attempt, save it with "+
 			"`instar volume snapshot %s`, and restore that. To start empty: `instar volume remove %s`", o.Name, o.id),
@@ -192,7 +194,7 @@ func (t *takeover) adopt(o *adoption, found *answer) {
 	isKnown := past != nil && past.Source == found.Source && o.stored.Source == ""
 	if isKnown && !found.Extent.Changed.After(past.At) {
 		t.warn(o.Name, "volume %s starts empty: it was removed, and %s is outdated since its adoption at %s. To adopt it "+
-			"again, run on node %s: touch %q", o.id, found.Source, clockOf(past.At), found.node, found.Dir)
+			"again, run on node %s: touch %q", o.id, found.Source, clockOf(past.At), found.Node, found.Dir)
 		return
 	}
 
@@ -224,11 +226,11 @@ func (t *takeover) adopt(o *adoption, found *answer) {
 
 	t.reserveRoom(o, found)
 	if found.IsOpen {
-		t.warn(o.Name, "all users of node %s can enter volume %s, which gets the mode of %s", found.node, o.id, found.Dir)
+		t.warn(o.Name, "all users of node %s can enter volume %s, which gets the mode of %s", found.Node, o.id, found.Dir)
 	}
 	if !isDeclared {
 		t.found = append(t.found, foundVolume{
-			service: o.Name, declared: o.block, node: found.node, original: found.Source, number: o.stored.Number,
+			service: o.Name, declared: o.block, node: found.Node, original: found.Source, number: o.stored.Number,
 		})
 	}
 }
@@ -250,17 +252,17 @@ func (t *takeover) reserveRoom(o *adoption, found *answer) {
 		return
 	}
 
-	at := disk{found.node, found.Room.Device}
+	at := disk{found.Node, found.Room.Device}
 	t.needed[at] += found.Extent.Bytes
 	switch {
 	case t.needed[at] > found.Room.Free:
 		t.refuse(o.Name, "free some space there, or use the data in its place with source",
 			"node %s has no room for a copy of %s: the adopted volumes need %d MiB, and %d MiB are free",
-			found.node, found.Source, t.needed[at]>>20, found.Room.Free>>20)
+			found.Node, found.Source, t.needed[at]>>20, found.Room.Free>>20)
 	case found.IsPartial:
 		t.warn(o.Name,
 			"%s has too many files to be measured now; check that it fits into the %d MiB that are free on node %s",
-			found.Source, found.Room.Free>>20, found.node)
+			found.Source, found.Room.Free>>20, found.Node)
 	}
 }
 
@@ -271,11 +273,9 @@ func (t *takeover) compareWithOriginal(ctx context.Context, o *adoption) {
 		return
 	}
 
-	replace := fmt.Sprintf("to replace the volume's data with it, delete or stop the services that use the volume, run "+
-		"`instar volume remove %s`, and apply again; to keep the volume, %s", o.id, o.setting("null"))
 	if !o.stored.HasOriginal(o.source) {
 		if slices.ContainsFunc(t.ask(ctx, o.Declared, o.original(), "", false), hasData) {
-			t.warn(o.Name, "volume %s already has data, so it does not adopt %s; %s", o.id, o.source, replace)
+			t.warn(o.Name, "volume %s keeps its data; %s is not used, and may be outdated", o.id, o.source)
 		}
 		return
 	}
@@ -287,6 +287,9 @@ func (t *takeover) compareWithOriginal(ctx context.Context, o *adoption) {
 	if !startsService {
 		return
 	}
+
+	replace := fmt.Sprintf("to keep the volume, %s; to replace its data with the original, delete or stop the services "+
+		"that use it, run `instar volume remove %s`, and apply again", o.setting("null"), o.id)
 	for _, found := range t.ask(ctx, o.Declared, o.original(), o.stored.Adopts.Node, true) {
 		if found.Extent.Changed.After(o.stored.Adopts.At) {
 			t.refuse(o.Name, replace, "volume %s has adopted %s at %s, but that was written to again at %s",

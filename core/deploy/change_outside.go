@@ -1,16 +1,13 @@
 package deploy
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/decide/place"
-	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/deploy/outside"
 	"github.com/instarhq/instar/core/platform/volumedir"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/english"
@@ -20,9 +17,7 @@ import (
 // (change_adoptions.go). Its former program must stop before the apply, so the plan checks everything else.
 
 // DataFinder asks a node about data outside of instar.
-type DataFinder interface {
-	FindData(ctx context.Context, node string, q volumedir.Query) (volumedir.Outside, error)
-}
+type DataFinder = outside.Finder
 
 // foundVolume is a volume whose node is known before it has an instance.
 type foundVolume struct {
@@ -37,7 +32,9 @@ type foundVolume struct {
 type takeover struct {
 	*attempt
 	caller   *proposal
-	needed   map[disk]int64 // bytes for the originals so far
+	nodes    outside.Nodes
+	homes    map[string]string // by service: the node with its sources
+	needed   map[disk]int64    // bytes for the originals so far
 	refusals []*core.Error
 	writers  []*core.Error // they refuse only the apply
 }
@@ -47,13 +44,7 @@ type disk struct {
 	device uint64
 }
 
-// answer is what one node has said.
-type answer struct {
-	volumedir.Outside
-	node   string
-	mayRun bool // the service meets its constraints
-	err    error
-}
+type answer = outside.Answer
 
 // findOutsideData asks the nodes about sources and originals. It names all problems at once, because many need a
 // restart of instard.
@@ -63,10 +54,14 @@ func findOutsideData(ctx context.Context, a *attempt) error {
 	}
 
 	t := &takeover{attempt: a, caller: newProposal(ctx, a.Meta), needed: map[disk]int64{}}
+	t.nodes, t.homes = outside.Nodes{Reader: a.r, Finder: a.engine.data}, map[string]string{}
 	for i := range a.Set.Services {
 		if err := t.findOriginals(ctx, &a.Set.Services[i]); err != nil {
 			return err
 		}
+	}
+	for _, group := range outside.Groups(a.Set.Services) {
+		t.findHome(ctx, group)
 	}
 	for i := range a.Set.Services {
 		t.findSources(ctx, &a.Set.Services[i])
@@ -114,52 +109,25 @@ func (t *takeover) awaitWriters(service string, found *answer) {
 	}
 
 	what, remedy := found.DescribeWriters()
-	t.warn(service, "%s on node %s; before you apply, %s", what, found.node, remedy)
+	t.warn(service, "%s on node %s; before you apply, %s", what, found.Node, remedy)
 	t.writers = append(t.writers, errOutside(service, "%s on node %s, which service %q takes over",
-		what, found.node, service).WithHint("%s", remedy))
+		what, found.Node, service).WithHint("%s", remedy))
 }
 
 // ask asks each node with the service's driver about the source of v. only limits that to one node; empty: all.
 func (t *takeover) ask(ctx context.Context, d *core.Declared, v core.VolumeSpec, only string, measures bool) []answer {
-	compute := d.Spec.Compute
-	targets := slices.DeleteFunc(slices.Clone(planning.ComputeTargets(t.r)), func(target place.Target) bool {
-		return target.Driver != compute.Driver || target.Name != cmp.Or(compute.Target, target.Name) ||
-			target.Node != cmp.Or(only, target.Node)
-	})
-
-	answers := make([]answer, len(targets))
-	var group sync.WaitGroup
-	for i, target := range targets {
-		target.Healthy, target.Closed = true, ""
-		request := place.Request{Count: 1, Driver: compute.Driver, Constraints: d.Spec.Constraints}
-		places, _ := place.NewLedger().Place(request, []place.Target{target})
-
-		got := &answers[i]
-		got.node, got.mayRun = target.Node, len(places) > 0
-		if why := state.WhyUnavailable(t.r, target.Node, core.NodeUnreachable); why != "" {
-			got.err = core.Errorf(core.CodeUnavailable, "%s", why)
-			continue
-		}
-		group.Go(func() {
-			got.Outside, got.err = t.engine.data.FindData(ctx, target.Node, volumedir.Query{
-				Service: d.Name, Project: d.Spec.Project, Driver: compute.Driver, Target: target.Name, Volume: v,
-				Measures: measures,
-			})
-		})
-	}
-	group.Wait()
-	return answers
+	return t.nodes.Ask(ctx, d, volumedir.Query{Volume: v, Measures: measures}, only)
 }
 
 func selectAnswers(all []answer, selects func(answer) bool) []answer {
 	return slices.DeleteFunc(slices.Clone(all), func(a answer) bool { return !selects(a) })
 }
 
-func hasData(a answer) bool { return a.err == nil && a.Source != "" }
+func hasData(a answer) bool { return a.Err == nil && a.Source != "" }
 
 func nodesOf(answers []answer) (nodes []string) {
 	for _, a := range answers {
-		nodes = append(nodes, a.node)
+		nodes = append(nodes, a.Node)
 	}
 	return slices.Compact(slices.Sorted(slices.Values(nodes)))
 }
@@ -176,7 +144,23 @@ func (t *takeover) nodeOfData(d *core.Declared) string {
 			}
 		}
 	}
-	return ""
+	return t.homes[d.Name]
+}
+
+// findHome gives the new sources of a group their node.
+func (t *takeover) findHome(ctx context.Context, group []*core.Declared) {
+	home, refusal := t.nodes.ChooseHome(ctx, group, t.nodeOfData)
+	if refusal != nil {
+		t.refusals = append(t.refusals, refusal)
+	}
+	t.warnings[group[0].Name] = slices.Concat(t.warnings[group[0].Name], home.Warnings)
+
+	for _, d := range group {
+		t.homes[d.Name] = home.Node
+	}
+	for _, s := range home.Sources {
+		t.found = append(t.found, foundVolume{service: s.Service, declared: s.Volume, node: home.Node, number: s.Number})
+	}
 }
 
 // findSources checks the sources with which new instances of a service will start. A node that cannot answer checks
@@ -187,18 +171,14 @@ func (t *takeover) findSources(ctx context.Context, d *core.Declared) {
 		return
 	}
 
-	for _, staysOnNode := range []bool{true, false} { // the first ones decide on the node
-		for _, v := range sources {
-			if v.StaysOnNode() == staysOnNode {
-				t.findSource(ctx, d, v)
-			}
-		}
+	for _, v := range sources {
+		t.findSource(ctx, d, v)
 	}
 }
 
 func (t *takeover) findSource(ctx context.Context, d *core.Declared, v core.VolumeSpec) {
 	answers := selectAnswers(t.ask(ctx, d, v, t.nodeOfData(d), false), func(a answer) bool {
-		return a.mayRun && a.err == nil
+		return a.MayRun && a.Err == nil
 	})
 	holders := selectAnswers(answers, hasData)
 	for i := range holders {
@@ -207,17 +187,18 @@ func (t *takeover) findSource(ctx context.Context, d *core.Declared, v core.Volu
 
 	// The data of a project is on the machine on which Compose has run it. Others may be mounted later.
 	lacking := nodesOf(selectAnswers(answers, func(a answer) bool { return !hasData(a) }))
-	if d.Spec.Project == "" || len(lacking) == 0 {
+	if d.Spec.Project == "" && !v.MustExist || len(lacking) == 0 {
 		return
 	}
 
 	where := english.Plural(len(lacking), "node ", "nodes ") + english.And(lacking)
 	switch {
-	case len(nodesOf(holders)) == 1 && v.StaysOnNode():
-		vol, _ := state.Volumes.Get(t.r, v.ID(d.Name))
-		t.found = append(t.found, foundVolume{service: d.Name, declared: v, node: holders[0].node, number: vol.Number})
+	case (v.StaysOnNode() || v.Local) && len(holders) > 0: // the group has no home, for which there is a refusal
+	case v.MustExist && v.EngineName() != "":
+		t.refuse(d.Name, "create it there with `docker volume create` and the driver and options that it needs",
+			"service %q needs the volume %s, which does not exist on %s", d.Name, v.Source, where)
 	case len(holders) > 0:
-		t.refuse(d.Name, "copy and allow it there, or "+hintAtConstraint(d.Name, holders[0].node),
+		t.refuse(d.Name, "copy and allow it there, or "+outside.HintAtConstraint(d.Name, holders[0].Node),
 			"service %q could start on %s, where %s is missing or not allowed", d.Name, where, v.Source)
 	case v.EngineName() != "":
 		t.warn(d.Name, "volume %s starts empty: %s does not exist on %s", v.ID(d.Name), v.Source, where)
@@ -225,10 +206,6 @@ func (t *takeover) findSource(ctx context.Context, d *core.Declared, v core.Volu
 		t.refuse(d.Name, fmt.Sprintf("to start empty, run there: mkdir -p %q", v.Source),
 			"service %q needs the directory %s, which does not exist on %s", d.Name, v.Source, where)
 	}
-}
-
-func hintAtConstraint(service, node string) string {
-	return fmt.Sprintf(`give service %q a constraint block with attribute = "node.name" and value = %q`, service, node)
 }
 
 // putFoundVolumes stores the nodes of the data that was found. The services are planned with them.

@@ -150,6 +150,7 @@ func pathFor(path, service string) string {
 func TestLimitedTokensChangeOnlyTheirServices(t *testing.T) {
 	f := newTeams(t)
 	bodies := map[string]string{
+		"find-hostnames":  set(t, nil, "bank"),
 		"describe-images": set(t, nil, "bank"), "delete-services": `{"services":["bank"]}`,
 		"plan": set(t, nil, "bank"), "apply": set(t, nil, "bank"), "rebalance": `{"services":["bank"]}`,
 		"start-patch": `{"services":["bank"]}`,

@@ -103,6 +103,8 @@ func (x *exporter) service(d *core.Declared) {
 	x.duration("grace", s.Grace, defaultGrace)
 	x.text("project", s.Project, "")
 	x.texts("depends_on", s.DependsOn)
+	x.flag("in_order", s.InOrder)
+	x.flag("may_complete", s.MayComplete)
 	if s.AllowFrom != nil {
 		x.set("allow_from", hclList(s.AllowFrom, hclString))
 	}
@@ -175,6 +177,7 @@ func (x *exporter) port(name string) {
 
 func (x *exporter) resources() {
 	r := x.spec.Resources
+	x.flag("limits_only", x.spec.LimitsOnly)
 	x.text("cpu", fmt.Sprint(r.CPU, "m"), "0m")
 	for _, unit := range []string{"GiB", "GB", "MiB", "MB", "KiB", "B"} {
 		if size := int64(byteUnits[strings.ToLower(unit)]); r.Memory != 0 && r.Memory%size == 0 {
@@ -209,6 +212,8 @@ func (x *exporter) volumes() {
 			x.text("from", v.From, "")
 			x.flag("read_only", v.ReadOnly)
 			x.flag("shared", v.Shared && v.From == "")
+			x.flag("local", v.Local)
+			x.flag("must_exist", v.MustExist)
 			x.flag("snapshot", v.Snapshot)
 			x.number("keep_snapshots", v.KeepSnapshots, 0)
 			x.text("snapshot_by", string(v.SnapshotBy), "")
@@ -234,6 +239,8 @@ func (x *exporter) health() {
 			x.duration("healthy_for", h.HealthyFor, usual.HealthyFor.Std())
 			x.number("failures", h.Failures, defaultFailures)
 			x.flag("allow_loopback", h.AllowLoopback)
+			x.flag("allow_closed", h.AllowClosed)
+			x.flag("keep_unhealthy", h.KeepUnhealthy)
 			x.textMap("headers", h.Headers, hclString)
 		})
 	}

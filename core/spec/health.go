@@ -26,6 +26,8 @@ var healthSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
 	{Name: "healthy_for"},
 	{Name: "failures"},
 	{Name: "allow_loopback"},
+	{Name: "allow_closed"},
+	{Name: "keep_unhealthy"},
 }}
 
 var checkTypes = []string{string(core.CheckHTTP), string(core.CheckTCP), string(core.CheckCommand)}
@@ -38,6 +40,7 @@ const (
 )
 
 func (s *serviceDecoder) health() {
+	s.spec.MayComplete = s.flag("may_complete")
 	for i, block := range s.content.Blocks.OfType("health") {
 		typ := core.CheckType(block.Labels[0])
 		f := s.read(block, healthSchema, s.at("health", strconv.Itoa(i))...)
@@ -55,7 +58,8 @@ func (s *serviceDecoder) health() {
 			HealthyFor: f.duration("healthy_for", 0, false),
 			Failures:   f.positive("failures", defaultFailures),
 		}
-		check.AllowLoopback = f.flag("allow_loopback")
+		check.AllowLoopback, check.AllowClosed = f.flag("allow_loopback"), f.flag("allow_closed")
+		check.KeepUnhealthy = f.flag("keep_unhealthy")
 		if typ != core.CheckCommand || f.given("port") {
 			check.Port = s.portOf(f)
 		}
@@ -105,6 +109,11 @@ func normalStatus(status []int) []int {
 }
 
 func (s *serviceChecker) health() {
+	if s.spec.MayComplete && len(s.spec.Routes) > 0 {
+		s.fault("Must keep running", "A service with a route cannot have may_complete: nothing would answer its requests.",
+			"may_complete")
+	}
+
 	for i, h := range s.spec.Health {
 		at := func(name string) []string { return []string{"health", strconv.Itoa(i), name} }
 		s.healthProbe(&h, at)
@@ -128,6 +137,9 @@ func (s *serviceChecker) health() {
 func (s *serviceChecker) healthProbe(h *core.HealthCheck, at func(name string) []string) {
 	if h.AllowLoopback && h.Type != core.CheckTCP {
 		s.fault("Only for TCP", `Only health "tcp" has allow_loopback.`, at("allow_loopback")...)
+	}
+	if h.AllowClosed && h.Type != core.CheckTCP {
+		s.fault("Only for TCP", `Only health "tcp" has allow_closed.`, at("allow_closed")...)
 	}
 
 	isForHTTP := h.Path != "" || len(h.Status) > 0 || len(h.Headers) > 0
@@ -211,9 +223,9 @@ func (f *flattener) healthCheck(at string, h *core.HealthCheck) {
 	f.duration(at+".timeout", h.Timeout)
 	f.duration(at+".healthy_for", h.HealthyFor)
 	f.number(at+".failures", int64(h.Failures))
-	if h.AllowLoopback {
-		f.word(at+".allow_loopback", "true")
-	}
+	f.word(at+".allow_loopback", when(h.AllowLoopback, "true"))
+	f.word(at+".allow_closed", when(h.AllowClosed, "true"))
+	f.word(at+".keep_unhealthy", when(h.KeepUnhealthy, "true"))
 }
 
 func (f *flattener) status(path string, status []int) {
@@ -227,6 +239,7 @@ func (f *flattener) status(path string, status []int) {
 const defaultPath = "/"
 
 func (f *flattener) health(s *core.Spec) {
+	f.word("may_complete", when(s.MayComplete, "true"))
 	for i := range s.Health {
 		f.healthCheck(fmt.Sprintf("health[%d]", i), &s.Health[i])
 	}

@@ -13,7 +13,7 @@ import (
 // What a service declares about other services: which ones it calls, who may call it, and which ones must serve before
 // it starts.
 
-// neighbours reads project, names, allow_from and depends_on.
+// neighbours reads project, names, allow_from, depends_on and in_order.
 func (s *serviceDecoder) neighbours() {
 	s.spec.Project = s.text("project", "")
 	s.hostNames()
@@ -21,6 +21,7 @@ func (s *serviceDecoder) neighbours() {
 		s.spec.AllowFrom = list
 	}
 	s.spec.DependsOn, _ = s.names("depends_on")
+	s.spec.InOrder = s.flag("in_order")
 }
 
 // names reads a list of strings, which is not nil if it is given.
@@ -94,4 +95,5 @@ func (f *flattener) neighbours(s *core.Spec) {
 	if len(s.DependsOn) > 0 {
 		f.add("depends_on", "["+strings.Join(s.DependsOn, ", ")+"]")
 	}
+	f.word("in_order", when(s.InOrder, "true"))
 }

@@ -41,13 +41,15 @@ func (s *Sources) Overlay(path string, opts OverlayOptions) hcl.Diagnostics {
 var (
 	// listBlocks are the parts of a list, so those of an overlay replace all.
 	listBlocks = []string{"constraint", "spread", "step", "redirect", "smoke"}
-	// displaced has the attributes that cannot stand beside an attribute or a block of the overlay.
+	// displaced has what cannot stand beside an attribute or a block of the overlay.
 	displaced = map[string][]string{
-		"volume.adopt":  {"source"},
+		"volume.adopt":  {"source", "local", "must_exist"},
 		"volume.source": {"adopt", "snapshot", "from"},
-		"volume.from":   {"source", "adopt", "snapshot"},
+		"volume.from":   {"source", "adopt", "snapshot", "local", "must_exist"},
 		"volume.shared": {"snapshot"},
 		"service.scale": {"count"},
+		"service.route": {"may_complete"},
+		"route.driver":  {"config"},
 		"route.host":    {"hosts"},
 		"route.hosts":   {"host"},
 
@@ -166,6 +168,7 @@ func removeDisplaced(typ string, base, over *hclsyntax.Body) {
 	for _, name := range given {
 		for _, other := range displaced[typ+"."+name] {
 			delete(base.Attributes, other)
+			base.Blocks = slices.DeleteFunc(base.Blocks, hasType(other))
 		}
 		if slices.Contains(listBlocks, name) {
 			base.Blocks = slices.DeleteFunc(base.Blocks, hasType(name))

@@ -9,14 +9,17 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-var resourcesSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "cpu"}, {Name: "memory"}}}
+var resourcesSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
+	{Name: "cpu"}, {Name: "memory"}, {Name: "limits_only"},
+}}
 
 func (s *serviceDecoder) resources() {
 	block := s.one("resources")
 	if block == nil {
 		return
 	}
-	s.spec.Resources = s.read(block, resourcesSchema, s.at("resources")...).amounts()
+	f := s.read(block, resourcesSchema, s.at("resources")...)
+	s.spec.Resources, s.spec.LimitsOnly = f.amounts(), f.flag("limits_only")
 }
 
 // amounts reads cpu and memory.
@@ -75,4 +78,5 @@ func (s *serviceChecker) resources() {
 func (f *flattener) resources(s *core.Spec) {
 	f.number("resources.cpu", s.Resources.CPU)
 	f.number("resources.memory", s.Resources.Memory)
+	f.word("resources.limits_only", when(s.LimitsOnly, "true"))
 }

@@ -103,8 +103,11 @@ func (e *evaluation) secretSource(block *hcl.Block, secret string) *core.SecretS
 			Name: "field", Required: s.Kind == core.SecretFromVault,
 		})
 	}
+	if s.Kind == core.SecretFromFile {
+		schema.Attributes = append(schema.Attributes, hcl.AttributeSchema{Name: "verbatim"})
+	}
 	f := e.read(block, schema, "secret", secret, "from")
-	s.Path, s.Field = f.text("path", ""), f.text("field", "")
+	s.Path, s.Field, s.Verbatim = f.text("path", ""), f.text("field", ""), f.flag("verbatim")
 	if s.Kind != core.SecretFromVault && s.Path != "" {
 		s.Path = e.scope.absolute(s.Path, block.DefRange.Filename)
 	}

@@ -20,6 +20,8 @@ var serviceSchema = &hcl.BodySchema{
 		{Name: "project"},
 		{Name: "names"},
 		{Name: "allow_from"},
+		{Name: "in_order"},
+		{Name: "may_complete"},
 		{Name: "depends_on"},
 		{Name: "start_without"},
 	},

@@ -20,6 +20,8 @@ var volumeSchema = &hcl.BodySchema{
 		{Name: "from"},
 		{Name: "read_only"},
 		{Name: "shared"},
+		{Name: "local"},
+		{Name: "must_exist"},
 		{Name: "snapshot"},
 		{Name: "keep_snapshots"},
 		{Name: "snapshot_by"},
@@ -46,7 +48,7 @@ func (s *serviceDecoder) volumes(d *core.Declared) {
 		from := f.text("from", "")
 		s.spec.Volumes = append(s.spec.Volumes, core.VolumeSpec{
 			Name: name, Path: f.text("path", ""), Source: f.text("source", ""), ReadOnly: f.flag("read_only"),
-			From: from, Shared: f.flag("shared") || from != "",
+			From: from, Shared: f.flag("shared") || from != "", Local: f.flag("local"), MustExist: f.flag("must_exist"),
 			Snapshot: f.flag("snapshot"), KeepSnapshots: int(f.integer("keep_snapshots", 0)),
 			SnapshotBy: core.SnapshotWay(f.text("snapshot_by", "")),
 			Copies:     f.copies(), Failover: core.FailoverMode(f.text("failover", "")),
@@ -94,6 +96,9 @@ func (s *serviceChecker) volumes() {
 			s.fault("Declared twice", fmt.Sprintf("Two volumes have the path %q.", v.Path), at("path")...)
 		}
 		seen[inside] = true
+		if v.Source == "" && (v.Local || v.MustExist) || v.Local && s.spec.Project == "" {
+			s.fault("Not for this volume", "local and must_exist need a source, and local needs a project.", "volume", v.Name)
+		}
 		switch {
 		case v.From != "":
 			s.volumeFrom(v, at("from"))
@@ -228,6 +233,7 @@ func (f *flattener) volumes(s *core.Spec) {
 		f.word(at+".from", quoted(v.From))
 		for _, name := range slices.Compact([]string{
 			when(v.ReadOnly, "read_only"), when(v.Shared && v.From == "", "shared"), when(v.Snapshot, "snapshot"),
+			when(v.Local, "local"), when(v.MustExist, "must_exist"),
 		}) {
 			if name != "" {
 				f.add(at+"."+name, "true")

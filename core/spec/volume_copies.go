@@ -26,7 +26,7 @@ func (f *fields) copies() int {
 // volumeCopies checks copies, failover, copy_every and max_loss.
 func (s *serviceChecker) volumeCopies() {
 	first, _ := s.spec.Replication()
-	isPinned := func(v core.VolumeSpec) bool { return v.Source != "" && v.StaysOnNode() }
+	isPinned := func(v core.VolumeSpec) bool { return v.Local || v.Source != "" && v.StaysOnNode() }
 	for i := range s.spec.Volumes {
 		v := &s.spec.Volumes[i]
 		at := func(name string) []string { return []string{"volume", v.Name, name} }
@@ -56,7 +56,8 @@ func (s *serviceChecker) volumeCopies() {
 				"copies, failover, copy_every and max_loss.", "volume", v.Name)
 		case r.Copies > 1 && slices.ContainsFunc(s.spec.Volumes, isPinned):
 			s.fault("No copies", "A volume with source ties the service to its node, so it could not start from a copy. "+
-				"Remove that source, or set shared or read_only there if all nodes have its files.", at("copies")...)
+				"Remove that source, or if all nodes have its files, set shared or read_only there, and local = false.",
+				at("copies")...)
 		}
 	}
 }

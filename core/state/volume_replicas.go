@@ -181,7 +181,7 @@ func InstancesOn(r Reader, services []string, node string) (all []core.Instance)
 func (g *Replicated) Unguarded(r Reader) string {
 	for _, inst := range InstancesOn(r, g.Services, g.Node) {
 		status, _ := InstanceStatuses.Get(r, inst.ID)
-		if status.Phase >= core.InstanceRunning && !status.Phase.Over() && !status.Guarded {
+		if status.Phase >= core.InstanceRunning && !status.Phase.Over() && !status.Guarded && !status.Completed {
 			return inst.ID
 		}
 	}

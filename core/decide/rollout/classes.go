@@ -101,11 +101,19 @@ func (p *planner) classOf(inst *Instance) class {
 		return classLate
 	case served:
 		return classUnreachable
+	case inst.Revision == p.service.Active && p.mayStayUnhealthy(inst):
+		return classStarting
 	case !p.now.Before(late):
 		return classLate
 	}
 	p.wakeAt(late)
 	return classStarting
+}
+
+// mayStayUnhealthy reports whether failed checks are no reason to replace an instance.
+func (p *planner) mayStayUnhealthy(inst *Instance) bool {
+	isUnwanted := p.isDriftDue(inst) || p.isReplacementAsked(inst)
+	return p.v.spec(inst.Revision).KeepsUnhealthy() && inst.Status.Phase == core.InstanceRunning && !isUnwanted
 }
 
 // isServing reports whether an instance is healthy, its node answers, and it has an address for every route of its
@@ -117,7 +125,7 @@ func (p *planner) isServing(inst *Instance) bool {
 	}
 	routes := p.v.spec(inst.Revision).Routes
 	for i := range routes {
-		if inst.Status.Addresses[routes[i].Port] == "" {
+		if inst.Status.Addresses[routes[i].Port] == "" && !inst.Status.Completed {
 			return false
 		}
 	}

@@ -122,7 +122,7 @@ func (p *planner) drainUnfit(revision int) {
 
 		switch i := s.own[0]; p.classOf(&p.v.Instances[i]) {
 		case classUnhealthy:
-			if !p.isDelayed(revision) { // until then, it may recover
+			if !p.isDelayed(revision) && !p.mayStayUnhealthy(&p.v.Instances[i]) { // until then, it may recover
 				p.drain([]int{i}, "unhealthy")
 				p.countFailure(i)
 			}

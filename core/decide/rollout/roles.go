@@ -37,7 +37,7 @@ func (p *planner) assignRoles() map[int]role {
 		preview := p.hasPreview(r)
 		roles[r.To] = role{
 			count: p.countBeforeSwitch(r), pooled: preview, preview: preview,
-			frozen: p.startsAfterTasks(r) || p.awaitsServices(r),
+			frozen: p.startsLater(r),
 		}
 		if r.Recreate && r.Phase == core.RolloutVerifying {
 			roles[r.From] = role{drains: true, pooled: true, serves: true} // its pool is empty: the routes hold requests

@@ -79,7 +79,7 @@ func (p *planner) countBeforeSwitch(r *core.Rollout) int {
 // drainedBeforeFirstBatch returns how many instances of From must drain before the first batch is created: without a
 // surge it has no room.
 func (p *planner) drainedBeforeFirstBatch(r *core.Rollout) int {
-	if !r.Current().Replace || p.startsAfterTasks(r) || p.bounds(r).surge > 0 ||
+	if !r.Current().Replace || p.startsLater(r) || p.bounds(r).surge > 0 ||
 		p.group(r.To).healthy() >= p.firstBatch(r) {
 		return 0
 	}

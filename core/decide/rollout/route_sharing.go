@@ -28,7 +28,7 @@ func (p *planner) reachableRevisions(roles map[int]role) []routeset.Revision {
 	for _, number := range sortedKeys(roles) {
 		r, revision := roles[number], routeset.Revision{Number: number, Routes: p.v.spec(number).Routes}
 		if number == lead || r.preview {
-			isWithheld := func(spec core.RouteSpec) bool { return p.isWithheld(&spec, lead) }
+			isWithheld := func(spec core.RouteSpec) bool { return p.isWithheld(&spec, lead) || r.drains && p.freesPort(&spec) }
 			revision.Wanted = slices.DeleteFunc(slices.Clone(revision.Routes), isWithheld)
 		}
 
@@ -162,4 +162,12 @@ func RoutesBeforeSwitch(from, to *core.Spec) []routeset.Shared {
 		{Number: 1, Routes: from.Routes, Wanted: from.Routes},
 		{Number: 2, Routes: to.Routes, Wanted: withoutConflicts(to.Routes, from.Routes)},
 	}, nil)
+}
+
+// freesPort reports whether a route of From closes with the instances of From, before those of To start. A service of
+// a project may publish that port itself from now on.
+func (p *planner) freesPort(route *core.RouteSpec) bool {
+	to := p.v.spec(p.currentRollout().To)
+	isKept := func(next core.RouteSpec) bool { return next.Listen == route.Listen || next.Name == route.Name }
+	return to.Project != "" && route.Link == nil && !slices.ContainsFunc(to.Routes, isKept)
 }

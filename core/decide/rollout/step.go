@@ -98,6 +98,9 @@ func enterPhase(r *core.Rollout, phase core.RolloutPhase, note string, now time.
 
 // provision runs the tasks before_start, and waits until the first instances of the new revision run.
 func (p *planner) provision(r *core.Rollout) (entered bool) {
+	if why := p.v.Turn.Failure; why != "" {
+		return p.fail(r, &core.Failure{Message: why})
+	}
 	if p.awaitServices(r) {
 		return false
 	}

@@ -77,9 +77,9 @@ func (p *planner) hasTasksLeft(r *core.Rollout) bool {
 	})
 }
 
-// startsAfterTasks reports whether instances of To must not be created yet, because tasks must run first.
-func (p *planner) startsAfterTasks(r *core.Rollout) bool {
-	return r.Phase == core.RolloutProvisioning && p.hasTasksLeft(r)
+// startsLater reports whether instances of To must not be created yet, because tasks or other services are first.
+func (p *planner) startsLater(r *core.Rollout) bool {
+	return r.Phase == core.RolloutProvisioning && p.hasTasksLeft(r) || p.awaitsServices(r)
 }
 
 // runningTask returns the unfinished run of the current step, or nil.

@@ -38,6 +38,8 @@ type View struct {
 	Pins map[int]*core.Link
 	// Awaits says which services must serve before the first instances of this one start, also after a restore.
 	Awaits []string
+	// Turn is that of Rollout in the release of several services.
+	Turn Turn
 	// Shutdown is the zero value unless a machine shuts down, or Rollout is suspended.
 	Shutdown Shutdown
 	// OthersStarting: another service is still starting. This one may depend on it.

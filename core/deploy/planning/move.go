@@ -80,7 +80,7 @@ func checkMovable(r state.Reader, service string) *core.Error {
 	svc, _ := state.Services.Get(r, service)
 	revision, _ := state.Revisions.Get(r, core.RevisionID(service, servingRevision(&svc)))
 	for _, v := range revision.Spec.Volumes {
-		if id := v.ID(service); v.Source != "" && v.StaysOnNode() {
+		if id := v.ID(service); v.Local || v.Source != "" && v.StaysOnNode() {
 			return core.Errorf(core.CodeUnsupported, "volume %s has the source %s, which instar does not copy", id, v.Source).
 				WithObject(core.KindVolume, id).WithHint("only volumes without `source` can move")
 		}

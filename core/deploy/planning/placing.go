@@ -11,6 +11,9 @@ import (
 func Request(r state.Reader, service string, revision, count int, spec *core.Spec) place.Request {
 	req := requestAnywhere(service, revision, count, spec)
 	req.Volumes = volumeNodes(r, service, spec.Volumes)
+	for _, vol := range LocalPeers(r, service, spec) {
+		req.Volumes = append(req.Volumes, place.Volume{Name: vol.ID(), Node: vol.Node})
+	}
 	if len(req.Volumes) == 0 && spec.SharesData() {
 		requireGroupNode(r, &req)
 	}
@@ -20,7 +23,7 @@ func Request(r state.Reader, service string, revision, count int, spec *core.Spe
 // requestAnywhere is Request without regard to volumes.
 func requestAnywhere(service string, revision, count int, spec *core.Spec) place.Request {
 	return place.Request{
-		Service: service, Revision: revision, Count: count, Resources: spec.Resources,
+		Service: service, Revision: revision, Count: count, Resources: spec.Reserved(),
 		Driver: spec.Compute.Driver, Target: spec.Compute.Target, Constraints: spec.Constraints, Spread: spec.Spread,
 	}
 }
@@ -39,7 +42,7 @@ func Claim(r state.Reader, inst *core.Instance) place.Claim {
 		Service: inst.Service, Revision: inst.Revision,
 	}
 	if rev, ok := state.Revisions.Get(r, core.RevisionID(inst.Service, inst.Revision)); ok {
-		c.Resources = rev.Spec.Resources
+		c.Resources = rev.Spec.Reserved()
 	}
 	if inst.Run != "" { // instances of tasks are not spread
 		c.Service = ""

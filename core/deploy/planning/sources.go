@@ -1,6 +1,7 @@
 package planning
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/instarhq/instar/core"
@@ -60,4 +61,25 @@ func possibleNodes(r state.Reader, u *SourceUser) (nodes []string) {
 		}
 	}
 	return nodes
+}
+
+// LocalPeers returns the volumes with which other services of a project write to the local sources of a spec.
+func LocalPeers(r state.Reader, service string, spec *core.Spec) (peers []core.Volume) {
+	if !slices.ContainsFunc(spec.Volumes, func(v core.VolumeSpec) bool { return v.Local }) {
+		return nil
+	}
+
+	for _, vol := range state.Volumes.All(r) {
+		overlaps := func(v core.VolumeSpec) bool { return v.Local && core.SourcesOverlap(v.Source, vol.Source) }
+		if !vol.Exists() || vol.Service == service || !slices.ContainsFunc(spec.Volumes, overlaps) {
+			continue
+		}
+
+		svc, _ := state.Services.Get(r, vol.Service)
+		rev, _ := state.Revisions.Get(r, core.RevisionID(svc.Name, cmp.Or(svc.Revision, svc.Revisions)))
+		if theirs, _ := rev.Spec.Volume(vol.Name); theirs.Local && rev.Spec.Project == spec.Project {
+			peers = append(peers, vol)
+		}
+	}
+	return peers
 }

@@ -68,7 +68,7 @@ func ViewWith(
 	for _, run := range state.TaskRuns.By(r, state.ByService, name) {
 		v.Runs = append(v.Runs, run)
 	}
-	v.Data = readData(r, &v)
+	v.Data, v.Turn = readData(r, &v), readTurn(r, &v)
 	v.Shutdown = readShutdown(r, &v)
 	v.Targets, v.Nodes, v.Shared = trafficTargets(r), nodesOf(r), state.SharedTargets(r)
 	keepDrainedNodeOpen(r, &v)

@@ -130,7 +130,7 @@ func (w *Writer) Advance(tx *state.Tx, view rollout.View, change rollout.Change)
 		renewAdoptions(tx, &view, change.Begun)
 	}
 	view = view.With(change)
-	view.Awaits = awaitedAfter(&view, &change)
+	view.Awaits, view.Turn = awaitedAfter(&view, &change), turnInChange(&view)
 	view.Handover = readHandover(tx, &view) // for the revision that the change adds
 	d := rollout.Plan(view, w.Now)
 	w.Write(tx, &view, &d)

@@ -47,7 +47,7 @@ func (r *rooms) find(svc *core.Service, more int) *core.ScaleRoom {
 		for _, key := range places {
 			r.taken++
 			id := "?" + strconv.Itoa(r.taken) // not a valid instance id, so it is unique
-			r.ledger.Set(id, place.Claim{Key: key, Service: svc.Name, Revision: revision, Resources: rev.Spec.Resources})
+			r.ledger.Set(id, place.Claim{Key: key, Service: svc.Name, Revision: revision, Resources: rev.Spec.Reserved()})
 		}
 		if fits := max(len(places)-unplaced, 0); fits < room.Instances {
 			room.Instances, room.Lacks = fits, r.ledger.Scarce(request, r.targets)

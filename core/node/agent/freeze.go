@@ -35,7 +35,8 @@ func (a *Agent) thawAll() {
 // writersOf returns the ids of the instances and tasks that can write to the volumes of a snapshot.
 func (a *Agent) writersOf(s *core.VolumeSnapshot) (ids []string) {
 	for _, user := range state.Started(state.DataUsers(a.view(), s.Service, s.Has)) {
-		if user.Writes {
+		status, _ := state.InstanceStatuses.Get(a.view(), user.ID)
+		if user.Writes && !status.Completed {
 			ids = append(ids, user.ID)
 		}
 	}

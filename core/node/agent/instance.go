@@ -84,6 +84,7 @@ func (w *worker) run() {
 		w.stop()
 	}
 	if w.phase() < core.InstanceRunning && !w.stops.Load() {
+		w.inheritOpenPort()
 		w.awaitNeeds(w.wantedCtx)
 		w.create(w.wantedCtx)
 	}
@@ -91,7 +92,7 @@ func (w *worker) run() {
 	if recording != nil {
 		defer recording.Close()
 	}
-	if w.isServing() && !w.stops.Load() {
+	if w.isServing() && !w.stops.Load() && !w.currentStatus().Completed {
 		w.serve(w.wantedCtx)
 	}
 	<-w.wantedCtx.Done()

@@ -61,9 +61,63 @@ func (w *worker) hasReachableRival(port string) bool {
 
 	for id, inst := range state.Instances.By(view, state.ByService, own.Service) {
 		status, _ := state.InstanceStatuses.Get(view, id)
-		if inst.Revision == svc.Active && status.Verified && status.LoopbackPort == "" {
+		if inst.Revision == svc.Active && wasReached(&status) {
 			return true
 		}
 	}
 	return false
+}
+
+// wasReached reports whether an instance has passed its checks with open ports.
+func wasReached(s *core.InstanceStatus) bool {
+	return s.Verified && s.LoopbackPort == "" && s.ClosedPort == ""
+}
+
+// listenWithin is how long a check with allow_closed waits for the program to open its port.
+const listenWithin = 20 * time.Second
+
+// allowClosed returns a prober that also passes if the program has never opened a port. The status then names the port.
+func (w *worker) allowClosed(port string, probe health.Prober) health.Prober {
+	began := time.Now()
+	return func(ctx context.Context) error {
+		failure, status := probe(ctx), w.currentStatus()
+		if status.ClosedPort == port {
+			if failure == nil {
+				w.advance(0, func(s *core.InstanceStatus) { s.ClosedPort = "" })
+			}
+			return nil
+		}
+
+		isExpected := status.MustListen || wasReached(&status) || time.Since(began) < listenWithin
+		if failure == nil || isExpected || w.hasReachableRival(port) {
+			return failure
+		}
+		if status.ClosedPort == "" {
+			w.advance(0, func(s *core.InstanceStatus) { s.ClosedPort = port })
+		}
+		return nil
+	}
+}
+
+// inheritOpenPort notes that a new instance must open the port that the others have (I10). They may be gone by the time
+// of its checks.
+func (w *worker) inheritOpenPort() {
+	own, view := w.instance(), w.agent.view()
+	revision, _ := state.Revisions.Get(view, core.RevisionID(own.Service, own.Revision))
+	i := slices.IndexFunc(revision.Spec.Health, func(c core.HealthCheck) bool { return c.AllowClosed })
+	if i < 0 {
+		return
+	}
+
+	isSamePort := func(c core.HealthCheck) bool { return c.Port == revision.Spec.Health[i].Port }
+	for id, inst := range state.Instances.By(view, state.ByService, own.Service) {
+		status, _ := state.InstanceStatuses.Get(view, id)
+		theirs, _ := state.Revisions.Get(view, core.RevisionID(own.Service, inst.Revision))
+		if (status.MustListen || wasReached(&status)) && slices.ContainsFunc(theirs.Spec.Health, isSamePort) {
+			w.mu.Lock()
+			w.status.MustListen = true
+			w.mu.Unlock()
+			return
+		}
+	}
 }

@@ -46,5 +46,15 @@ func describeImage(ctx context.Context, driver sdk.Compute, asked resolveRequest
 		artifact.Source = artifact.Digest // no registry has it
 	}
 	image, err := describer.DescribeImage(ctx, artifact)
-	return core.Image{TCPPorts: image.TCPPorts, UDPPorts: image.UDPPorts, Volumes: image.Volumes}, driverhost.Error(err)
+	described := core.Image{
+		TCPPorts: image.TCPPorts, UDPPorts: image.UDPPorts, Volumes: image.Volumes,
+		Entrypoint: image.Entrypoint, Command: image.Command,
+	}
+	if h := image.Health; h != nil {
+		described.Health = &core.ImageHealth{
+			Interval: core.Duration(h.Interval), Timeout: core.Duration(h.Timeout),
+			StartPeriod: core.Duration(h.StartPeriod), Retries: h.Retries,
+		}
+	}
+	return described, driverhost.Error(err)
 }

@@ -157,7 +157,7 @@ func namedLinks(spec *core.Spec) map[string]string {
 
 // ownNames returns the name of a service without that of its project, and the names that its siblings have for it.
 func ownNames(view *state.View, service, project string) []string {
-	names := []string{strings.TrimPrefix(service, project+"-")}
+	names := []string{strings.TrimPrefix(service, project+"-"), service + "-1"} // as under Compose
 	route, _ := state.Routes.Get(view, core.LinkName(service))
 	for _, caller := range cmp.Or(route.Spec.Link, &core.Link{}).Callers {
 		svc, _ := state.Services.Get(view, caller)

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -31,7 +33,12 @@ func (v *Config) Examine(
 		}
 	}
 
+	if q.FindsHostname {
+		return v.findHostname(ctx, view, driver, q)
+	}
+
 	found, err := FindOutside(ctx, driver, q)
+	found.IsEmpty = hasNoFiles(found.Dir)
 	if err != nil || found.Source == "" || !q.Measures {
 		return found, err
 	}
@@ -87,8 +94,37 @@ func FindOutside(ctx context.Context, driver sdk.Compute, q volumedir.Query) (vo
 
 // isPredecessor reports whether a container belongs to the Compose project that a service has taken over.
 func isPredecessor(w sdk.VolumeWriter, q volumedir.Query) bool {
-	project := strings.Join(strings.FieldsFunc(w.Project, func(r rune) bool { return r == '_' || r == '-' }), "-")
+	project := asName(w.Project)
 	return project != "" && (project == q.Project || strings.HasPrefix(q.Service+"-", project+"-"))
+}
+
+// asName returns a name of Compose as instar spells it.
+func asName(name string) string {
+	isSeparator := func(r rune) bool { return strings.ContainsRune("_-.", r) }
+	return strings.Join(strings.FieldsFunc(strings.ToLower(name), isSeparator), "-")
+}
+
+// hasNoFiles returns volumedir.Outside.IsEmpty. It is false for a directory that cannot be read.
+func hasNoFiles(dir string) bool {
+	placeholders := []string{".gitkeep", ".keep", ".gitignore", "lost+found"}
+	entries, err := readSome(dir, len(placeholders)+1)
+	isData := func(e fs.DirEntry) bool { return !slices.Contains(placeholders, e.Name()) }
+	return err == nil && !slices.ContainsFunc(entries, isData)
+}
+
+// readSome returns at most n entries of a directory.
+func readSome(dir string, n int) ([]fs.DirEntry, error) {
+	f, err := os.OpenFile(dir, os.O_RDONLY|syscall.O_DIRECTORY, 0) // a pipe would block
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = f.Close() }() // only read
+
+	entries, err := f.ReadDir(n)
+	if errors.Is(err, io.EOF) {
+		return nil, nil
+	}
+	return entries, err
 }
 
 // checkOriginal returns an error unless a service may have a copy of some data. The rules are those for a source.

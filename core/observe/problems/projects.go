@@ -13,6 +13,13 @@ import (
 // loopbackRisks names a port of a healthy instance that nothing can reach.
 func loopbackRisks(v *state.View, svc *core.Service) []core.Risk {
 	for _, status := range healthyInstances(v, svc) {
+		if status.ClosedPort != "" {
+			r := serviceRisk(svc.Name, core.ProblemRequestsFail, core.SeverityWarning,
+				"if it is not still starting, correct or remove the port",
+				"service %s does not listen at port %s", svc.Name, status.ClosedPort)
+			r.Subject = "port " + status.ClosedPort
+			return []core.Risk{r}
+		}
 		if status.LoopbackPort == "" {
 			continue
 		}
@@ -79,7 +86,7 @@ func mentions(spec *core.Spec, name string) bool {
 // healthyInstances returns the statuses of the healthy instances of the active revision.
 func healthyInstances(v *state.View, svc *core.Service) (statuses []core.InstanceStatus) {
 	for id, inst := range state.Instances.By(v, state.ByService, svc.Name) {
-		if status, _ := state.InstanceStatuses.Get(v, id); status.Healthy && inst.Revision == svc.Active {
+		if status, _ := state.InstanceStatuses.Get(v, id); status.Healthy && !status.Completed && inst.Revision == svc.Active {
 			statuses = append(statuses, status)
 		}
 	}

@@ -16,6 +16,9 @@ type Query struct {
 	Volume core.VolumeSpec `json:"volume"`
 	// Measures: the data would be copied, so Extent and Room are needed.
 	Measures bool `json:"measures,omitempty"`
+	// FindsHostname asks only for a host name: that of Instance, or else that of the last writer of Volume.
+	FindsHostname bool   `json:"finds_hostname,omitempty"`
+	Instance      string `json:"instance,omitempty"`
 }
 
 // Outside is the answer to a Query.
@@ -32,6 +35,11 @@ type Outside struct {
 	IsOpen bool `json:"is_open,omitempty"`
 	// IsPartial: there was no time to measure all files.
 	IsPartial bool `json:"is_partial,omitempty"`
+	// IsEmpty: Dir has no files, apart from those that keep an empty directory in Git.
+	IsEmpty bool `json:"is_empty,omitempty"`
+	// Hostname is that of a container, or the one in the names of the files. LastHostname is what an earlier plan has seen.
+	Hostname     string `json:"hostname,omitempty"`
+	LastHostname string `json:"last_hostname,omitempty"`
 }
 
 // DescribeWriters names the writers, and says how to end them. There must be one at least.

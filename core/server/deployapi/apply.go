@@ -19,6 +19,7 @@ type SetCommands interface {
 	// Plan gets the principal and the reason of the later Apply, because policies may use them.
 	Plan(ctx context.Context, meta core.Meta, set core.Set) (core.Plan, error)
 	DescribeImages(ctx context.Context, meta core.Meta, set core.Set) (map[string]*core.Image, error)
+	FindHostnames(ctx context.Context, meta core.Meta, set core.Set) (map[string]string, error)
 	Apply(ctx context.Context, meta core.Meta, set core.Set, expect map[string]uint64) (core.Applied, error)
 }
 
@@ -46,6 +47,11 @@ type applyInput struct {
 	}
 }
 
+// FoundHostnames has the host name of each service for which one is known.
+type FoundHostnames struct {
+	Hostnames map[string]string `json:"hostnames,omitempty"`
+}
+
 // DescribedImages has the image of each service whose driver has images.
 type DescribedImages struct {
 	Images map[string]*core.Image `json:"images,omitempty"`
@@ -66,6 +72,14 @@ func (h Sets) Routes() []route.Route {
 		}, func(ctx context.Context, meta core.Meta, in *planInput) (DescribedImages, error) {
 			images, err := h.Commands.DescribeImages(ctx, meta, in.Body.Set)
 			return DescribedImages{images}, err
+		}),
+		route.Write(route.Operation{
+			ID: "find-hostnames", Path: "POST /v1/find-hostnames",
+			Summary: "The host names that the services of a set have, or had under Compose",
+			Roles:   route.Deployers, Scope: route.InRequest, Verb: core.VerbServiceApply,
+		}, func(ctx context.Context, meta core.Meta, in *planInput) (FoundHostnames, error) {
+			names, err := h.Commands.FindHostnames(ctx, meta, in.Body.Set)
+			return FoundHostnames{names}, err
 		}),
 		route.Write(route.Operation{
 			ID: "apply", Path: "POST /v1/apply",

@@ -36,6 +36,34 @@ service "db" {
     start_deadline = "5m"
   }
 }
+service "lenient" {
+  project      = "shop"
+  in_order     = true
+  may_complete = true
+
+  compute "process" {
+    command = ["./work"]
+  }
+
+  port "work" {}
+
+  resources {
+    limits_only = true
+  }
+
+  volume "uploads" {
+    path       = "uploads"
+    source     = "engine:uploads"
+    shared     = true
+    local      = true
+    must_exist = true
+  }
+
+  health "tcp" {
+    allow_closed   = true
+    keep_unhealthy = true
+  }
+}
 service "once" {
   instances = "single"
 

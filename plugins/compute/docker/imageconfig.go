@@ -9,7 +9,6 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 	"github.com/opencontainers/go-digest"
-	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"oras.land/oras-go/v2/errdef"
 	"oras.land/oras-go/v2/registry/remote/retry"
 
@@ -45,13 +44,21 @@ func (t *target) DescribeImage(ctx context.Context, a sdk.Artifact) (sdk.Image, 
 	for dir := range config.Volumes {
 		volumes = append(volumes, path.Join("/", dir))
 	}
-	return sdk.Image{
+
+	image := sdk.Image{
 		TCPPorts: ports[network.TCP], UDPPorts: ports[network.UDP], Volumes: slices.Compact(sorted(volumes)),
-	}, nil
+		Entrypoint: config.Entrypoint, Command: config.Cmd,
+	}
+	if h := config.Healthcheck; h != nil && len(h.Test) > 1 {
+		image.Health = &sdk.ImageHealth{
+			Interval: h.Interval, Timeout: h.Timeout, StartPeriod: h.StartPeriod, Retries: h.Retries,
+		}
+	}
+	return image, nil
 }
 
 // imageConfig reads the configuration of an image from the driver's copy, the engine, or else the registry.
-func (t *target) imageConfig(ctx context.Context, a sdk.Artifact) (none ocispec.ImageConfig, _ error) {
+func (t *target) imageConfig(ctx context.Context, a sdk.Artifact) (none blobs.ImageConfig, _ error) {
 	if !digestRE.MatchString(a.Digest) {
 		return none, sdk.InvalidConfig("artifact.digest", "%q is not pinned: Resolve does that", a.Digest)
 	}
@@ -87,20 +94,20 @@ func (t *target) imageConfig(ctx context.Context, a sdk.Artifact) (none ocispec.
 	if err != nil || local.Config == nil {
 		return none, err
 	}
-	return local.Config.ImageConfig, nil
+	return *local.Config, nil
 }
 
-func (t *target) registryConfig(ctx context.Context, s source, d string) (ocispec.ImageConfig, error) {
+func (t *target) registryConfig(ctx context.Context, s source, d string) (blobs.ImageConfig, error) {
 	// Each plan asks, and Docker Hub counts each request as a pull.
 	if known, ok := t.configs.Load(s.pinned(d)); ok {
-		return known.(ocispec.ImageConfig), nil
+		return known.(blobs.ImageConfig), nil
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, registryTimeout)
 	defer cancel()
 	repository, platform, err := t.repository(ctx, s.ref, &retry.GenericPolicy{MaxRetry: 0})
 	if err != nil {
-		return ocispec.ImageConfig{}, err
+		return blobs.ImageConfig{}, err
 	}
 
 	config, err := blobs.Registry(func(blob digest.Digest, isManifest bool) (io.ReadCloser, error) {
@@ -113,7 +120,7 @@ func (t *target) registryConfig(ctx context.Context, s source, d string) (ocispe
 	}).Config(digest.Digest(d), platform)
 	switch {
 	case err == nil:
-		t.configs.Store(s.pinned(d), ocispec.ImageConfig{ExposedPorts: config.ExposedPorts, Volumes: config.Volumes})
+		t.configs.Store(s.pinned(d), config)
 		return config, nil
 	case errors.Is(err, errdef.ErrNotFound):
 		return config, sdk.NotFound("read %s from its registry: %v", s.pinned(d), err)

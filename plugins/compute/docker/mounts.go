@@ -8,6 +8,8 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -25,6 +27,33 @@ type file struct {
 	data   []byte
 	mode   os.FileMode
 	secret bool
+
+	hasOwner bool // if not, a config belongs to root, and a secret to the container's user
+	uid, gid int
+}
+
+var permissionsRE = regexp.MustCompile(`^(\d{1,9}):(\d{1,9}):(0?[0-7]{3})$`)
+
+// setPermissions gives the files the owners and modes of mount_permissions.
+func (p *plan) setPermissions() error {
+	for at, text := range p.cfg.MountPermissions {
+		m := permissionsRE.FindStringSubmatch(text)
+		if m == nil || !path.IsAbs(at) {
+			return sdk.InvalidConfig("mount_permissions", `%q = %q is not valid (example: "/etc/app.conf" = "33:33:0640")`,
+				at, text)
+		}
+		i := slices.IndexFunc(p.mounts, func(f file) bool { return f.path == path.Clean(at) })
+		if i < 0 {
+			continue // the check of a plan has no mounts
+		}
+
+		f := &p.mounts[i]
+		mode, _ := strconv.ParseUint(m[3], 8, 32) // the pattern has checked all three
+		f.uid, _ = strconv.Atoi(m[1])
+		f.gid, _ = strconv.Atoi(m[2])
+		f.mode, f.hasOwner = os.FileMode(mode), !p.bind || os.Geteuid() == 0 // only root can give a file away
+	}
+	return nil
 }
 
 // copiedAt is the modification time of files that are copied into a container. Another time means that the file has
@@ -113,6 +142,11 @@ func (t *target) writeMounts(p plan) error {
 		if err := os.Chmod(name, f.mode); err != nil { // whatever the umask is
 			return err
 		}
+		if f.hasOwner {
+			if err := os.Chown(name, f.uid, f.gid); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }
@@ -142,7 +176,7 @@ func archiveOf(files []file) ([]byte, error) {
 	for _, f := range files {
 		err := w.WriteHeader(&tar.Header{
 			Typeflag: tar.TypeReg, Name: strings.TrimPrefix(f.path, "/"), Size: int64(len(f.data)), Mode: int64(f.mode),
-			ModTime: copiedAt,
+			ModTime: copiedAt, Uid: f.uid, Gid: f.gid,
 		})
 		if err == nil {
 			_, err = w.Write(f.data)

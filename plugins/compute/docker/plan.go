@@ -55,6 +55,9 @@ func (t *target) plan(spec sdk.InstanceSpec) (plan, error) {
 	if err != nil {
 		return p, err
 	}
+	if err := p.setPermissions(); err != nil {
+		return p, err
+	}
 	if len(p.mounts) > 0 && !p.bind && p.cfg.ReadOnly {
 		return p, sdk.InvalidConfig("read_only", "this target copies config mounts into its containers, "+
 			"which is impossible with a read-only root: remove one of them, or set mounts of the target to bind")
@@ -112,6 +115,9 @@ func (t *target) describe(p *plan, settings targetConfig, at endpoint) error {
 	host.NanoCPUs = p.spec.Resources.CPU * 1e6
 	host.Memory = p.spec.Resources.Memory
 	host.MemorySwap = p.spec.Resources.Memory // no swap beyond the memory limit
+	if p.cfg.Swap {
+		host.MemorySwap *= 2
+	}
 	if p.spec.Project != "" && t.isLocal() {
 		at.address = netip.MustParseAddr(loopback) // other nodes come through the relay
 	}

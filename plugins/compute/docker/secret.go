@@ -27,6 +27,9 @@ func (t *target) writeSecrets(p plan) error {
 			secret = true
 			files[n] = inmemory.File{Data: f.data, Mode: f.mode, UID: uid, GID: gid}
 		}
+		if f.hasOwner {
+			files[n].UID, files[n].GID = f.uid, f.gid
+		}
 	}
 	if !secret {
 		return nil

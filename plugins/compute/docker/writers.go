@@ -52,7 +52,7 @@ func (t *target) FindVolume(ctx context.Context, query sdk.VolumeQuery) (sdk.Fou
 		}
 		if writes {
 			data.Writers = append(data.Writers, sdk.VolumeWriter{
-				Name: strings.TrimPrefix(c.Name, "/"), Running: isActive(c),
+				Name: strings.TrimPrefix(c.Name, "/"), Running: isActive(c), Hostname: c.Config.Hostname,
 				Project: c.Config.Labels[composeProject], Service: c.Config.Labels[composeService],
 			})
 		}

@@ -24,7 +24,9 @@ func Read(ctx context.Context, s *core.SecretSource) ([]byte, error) {
 		return s.Value, nil
 	case core.SecretFromFile:
 		value, err := file(s.Path)
-		value, _ = Text(value)
+		if !s.Verbatim {
+			value, _ = Text(value)
+		}
 		return value, err
 	case core.SecretFromAge:
 		value, err := ageFile(s.Path)

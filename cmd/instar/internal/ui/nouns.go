@@ -67,6 +67,8 @@ func phase(s table.Style, v core.InstanceView) string {
 		return s.Warn("stopping")
 	case v.Status.Phase.Over() && v.Status.Phase != core.InstanceGone:
 		return s.Bad(v.Status.Phase.String())
+	case v.Status.Phase == core.InstanceRunning && v.Status.Completed:
+		return s.Good("completed")
 	case v.Status.Phase == core.InstanceRunning && v.Status.Healthy:
 		return s.Good("healthy")
 	case v.Status.Phase == core.InstanceRunning && v.Status.Unhealthy != "":

@@ -91,7 +91,7 @@ func whyUnfit(node *core.Node, targets []core.Target, spec *core.Spec) (why stri
 			continue
 		}
 
-		one := place.Request{Count: 1, Driver: t.Driver, Resources: spec.Resources}
+		one := place.Request{Count: 1, Driver: t.Driver, Resources: spec.Reserved()}
 		_, why = place.NewLedger().Place(one, []place.Target{target})
 		if why == "" {
 			break

@@ -79,7 +79,7 @@ func (t *tamer) placement(s *core.Spec) {
 	}
 	t.remark(len(s.Spread) > 0, "it ran without its spread")
 	t.remark(s.EveryNode, "it ran on one node, not on every node")
-	t.remark(s.Resources.CPU > 0, "it ran without cpu = %g, which a new node must have free",
+	t.remark(s.Reserved().CPU > 0, "it ran without cpu = %g, which a new node must have free",
 		float64(s.Resources.CPU)/1000)
 	s.Constraints, s.Spread, s.EveryNode, s.Resources.CPU = nil, nil, false, 0
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -71,6 +72,11 @@ func planSource(r state.Reader, t *core.BackupTransfer, want *core.BackupRestore
 	asked := want.Node
 	if !current.StaysOnNode() {
 		asked = cmp.Or(asked, nodeOfSharedSource(r, t))
+	}
+	for _, peer := range planning.LocalPeers(r, t.Service, state.ServingSpec(r, t.Service)) {
+		if state.Nodes.Seq(r, peer.Node) != 0 {
+			asked = peer.Node
+		}
 	}
 	t.Node, err = chooseNode(r, t, asked)
 	if err != nil {
@@ -170,8 +176,15 @@ func freeSource(tx *state.Tx, t *core.BackupTransfer, now time.Time) error {
 		return failed("the volume is on node " + vol.Node + " now")
 	}
 
-	vol.Node, vol.Number, vol.Restored = t.Node, vol.Number+1, true
-	state.Volumes.Put(tx, vol.ID(), vol)
+	// The other writers of a local source have lost their node, too.
+	peers := planning.LocalPeers(tx, t.Service, state.ServingSpec(tx, t.Service))
+	peers = slices.DeleteFunc(peers, func(peer core.Volume) bool {
+		return state.Nodes.Seq(tx, peer.Node) != 0 || !core.ContainsSource(t.Source, peer.Source)
+	})
+	for _, vol := range append(peers, vol) {
+		vol.Node, vol.Number, vol.Restored = t.Node, vol.Number+1, true
+		state.Volumes.Put(tx, vol.ID(), vol)
+	}
 	return nil
 }
 

@@ -6,9 +6,13 @@ import (
 	"io"
 	"os"
 
+	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
+
+// ImageConfig is the configuration of an image, with the HEALTHCHECK that Docker adds to that of OCI.
+type ImageConfig = dockerspec.DockerOCIImageConfig
 
 // Blobs returns the blobs of a stored image.
 func (s *Store) Blobs(image digest.Digest) Registry {
@@ -16,29 +20,29 @@ func (s *Store) Blobs(image digest.Digest) Registry {
 }
 
 // Config reads the configuration of an image for a platform, without its layers.
-func (r Registry) Config(image digest.Digest, platform ocispec.Platform) (ocispec.ImageConfig, error) {
+func (r Registry) Config(image digest.Digest, platform ocispec.Platform) (ImageConfig, error) {
 	p := parts{Image: image}
 	for at := image; len(p.Manifests) <= maxDepth; {
 		data, err := r.readDocument(at, p.Config == "")
 		if err != nil {
-			return ocispec.ImageConfig{}, err
+			return ImageConfig{}, err
 		}
 		var doc document
 		if err := json.Unmarshal(data, &doc); err != nil {
-			return ocispec.ImageConfig{}, refuse("a manifest or config of the image is not valid JSON: %w", err)
+			return ImageConfig{}, refuse("a manifest or config of the image is not valid JSON: %w", err)
 		}
 
 		if doc.RootFS.Type != "" {
-			var config struct{ Config ocispec.ImageConfig }
+			var config struct{ Config ImageConfig }
 			err := json.Unmarshal(data, &config)
 			return config.Config, err
 		}
 		at, err = p.descend(at, &doc, platform)
 		if err != nil {
-			return ocispec.ImageConfig{}, err
+			return ImageConfig{}, err
 		}
 	}
-	return ocispec.ImageConfig{}, refuse("the image has more than %d nested manifests", maxDepth)
+	return ImageConfig{}, refuse("the image has more than %d nested manifests", maxDepth)
 }
 
 // readDocument reads and verifies an index, a manifest or a config.

@@ -1,0 +1,53 @@
+package docker
+
+import (
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/moby/moby/api/types/mount"
+)
+
+// mountEscapes are those of the kernel's table of mounts.
+var mountEscapes = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
+
+// replacedDirectories names the bound directories whose path leads to another one than the container has. A directory
+// that was only moved does not count if the container can write to it: a replacement would start without that data.
+func (t *target) replacedDirectories(c found) (changes []string) {
+	if !c.State.Running || len(c.Mounts) == 0 || !t.isLocal() {
+		return nil
+	}
+	if cgroupOf(c) == "" {
+		return nil // the pid is not one of this machine
+	}
+
+	process := filepath.Join("/proc", strconv.Itoa(c.State.Pid))
+	table, _ := os.ReadFile(filepath.Join(process, "mountinfo")) // it may have just ended
+	roots := map[string]string{}
+	for line := range strings.Lines(string(table)) {
+		if fields := strings.Fields(line); len(fields) > 4 {
+			roots[mountEscapes.Replace(fields[4])] = fields[3]
+		}
+	}
+
+	for _, m := range c.Mounts {
+		// The table rules out most of them: a stat could hang on NFS.
+		root := roots[m.Destination]
+		isDeleted := strings.HasSuffix(root, "//deleted")
+		mayBeMoved := !m.RW && root != "/" && !strings.HasSuffix(m.Source, mountEscapes.Replace(root))
+		if m.Type != mount.TypeBind || !isDeleted && !mayBeMoved {
+			continue
+		}
+
+		current, err := os.Stat(m.Source)
+		if err != nil || !current.IsDir() {
+			continue // no replacement could start
+		}
+		held, err := os.Stat(filepath.Join(process, "root", m.Destination))
+		if isDeleted || err == nil && !os.SameFile(current, held) {
+			changes = append(changes, "directory "+m.Source+" was replaced")
+		}
+	}
+	return sorted(changes)
+}
