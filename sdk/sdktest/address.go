@@ -1,6 +1,7 @@
 package sdktest
 
 import (
+	"cmp"
 	"errors"
 	"math/rand/v2"
 	"net"
@@ -54,4 +55,27 @@ func tryListen(address string) error {
 		return err
 	}
 	return l.Close()
+}
+
+// freeListen returns an address of the data plane for a route.
+func (c *trafficRun) freeListen() string {
+	_, port, _ := net.SplitHostPort(FreeAddress(c)) // it is valid
+	return net.JoinHostPort(cmp.Or(c.ListenIP, insider), port)
+}
+
+// closed returns an endpoint at a low port, where nothing listens.
+func (c *trafficRun) closed(port int) string {
+	return net.JoinHostPort(cmp.Or(c.EndpointIP, insider), strconv.Itoa(port))
+}
+
+func (c *trafficRun) isRemote() bool {
+	return c.ListenIP != "" && !net.ParseIP(c.ListenIP).IsLoopback()
+}
+
+// needsLocal skips a check that uses the loopback interface of the data plane.
+func (c *trafficRun) needsLocal() {
+	c.Helper()
+	if c.isRemote() {
+		c.Skipf("not run: it needs a data plane on this machine")
+	}
 }

@@ -30,18 +30,15 @@ type backend struct {
 	release  chan struct{} // each value releases one request; closing it releases all
 }
 
-func startBackend(t T, revision int) *backend {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatalf("backend: %v", err)
-	}
+func startBackend(c *trafficRun, revision int) *backend {
+	c.Helper()
+	l := c.listen()
 	b := &backend{
 		revision: revision, address: l.Addr().String(), arrived: make(chan struct{}, 64), release: make(chan struct{}),
 	}
 	server := &http.Server{Handler: b, ReadHeaderTimeout: patience}
 	go func() { _ = server.Serve(l) }() // ends with Close
-	t.Cleanup(func() { _ = server.Close() })
+	c.Cleanup(func() { _ = server.Close() })
 	return b
 }
 
@@ -111,13 +108,9 @@ func echoLines(conn net.Conn, lines *bufio.Reader, revision int) {
 }
 
 // startEcho starts a backend for TCP routes, which echoes lines.
-func startEcho(t T, revision int) (address string) {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatalf("backend: %v", err)
-	}
-	t.Cleanup(func() { _ = l.Close() }) // each connection ends when its client closes it
+func startEcho(c *trafficRun, revision int) (address string) {
+	c.Helper()
+	l := c.listen()
 	go func() {
 		for {
 			conn, err := l.Accept()

@@ -179,6 +179,7 @@ var (
 			sdk.CapObstacles, sdk.CapReadiness, sdk.CapRecipes,
 			sdk.CapVersions, sdk.CapCheck, sdk.CapCommand, sdk.CapHealthCommand, sdk.CapExpandMounts, sdk.CapTerminal,
 			sdk.CapSecrets, sdk.CapVolumes, sdk.CapEngineVolumes, sdk.CapHosts, sdk.CapFreeze, sdk.CapOrigins,
+			sdk.CapUploads, sdk.CapProcesses, sdk.CapContainers, sdk.CapSandbox,
 			sdk.CapProjects, sdk.CapImages, sdk.CapFindVolumes, sdk.CapExec,
 		},
 		sdk.KindTraffic: {
@@ -196,6 +197,7 @@ var (
 func sameDescription(a, b sdk.Description) bool {
 	same := func(a, b sdk.Attribute) bool {
 		return a.Name == b.Name && a.Required == b.Required && a.Sensitive == b.Sensitive && a.Doc == b.Doc &&
+			a.InSandbox == b.InSandbox && a.AllowedBy == b.AllowedBy &&
 			a.Type.Equals(b.Type) && (a.Default == cty.NilVal) == (b.Default == cty.NilVal) &&
 			(a.Default == cty.NilVal || a.Default.RawEquals(b.Default))
 	}

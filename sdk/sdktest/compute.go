@@ -77,7 +77,7 @@ func ComputeChecks(open func(T) ComputeFixture) []Check {
 		computeArtifacts, computeKeep, computeContent, computeEvidence, computeVersions, computeCreate, computeFailed,
 		computeInterrupted, computeDestroy, computeRead,
 		computeAdopt, computeStreams, computeLogs, computeValues, computeCommand, computeTerminal, computeLimits,
-		computeHosts, computeProject, computeBackend,
+		computeHosts, computeProject, computeBackend, computeMachine, computeShared,
 	} {
 		for _, c := range group {
 			checks = append(checks, Check{c.name, c.promise, func(t T) {
@@ -152,8 +152,13 @@ func (c *computeRun) pin() sdk.Artifact {
 // or not.
 func (c *computeRun) spec() sdk.InstanceSpec {
 	c.Helper()
+	return c.specOf(newID("conformance"))
+}
+
+func (c *computeRun) specOf(id string) sdk.InstanceSpec {
+	c.Helper()
 	spec := sdk.InstanceSpec{
-		ID: newID("conformance"), Cluster: c.Configure.Cluster, Generation: c.Configure.Generation,
+		ID: id, Cluster: c.Configure.Cluster, Generation: c.Configure.Generation,
 		Service: "conformance", Revision: 1, RevisionDigest: digest("revision 1"),
 		Artifact: c.pin(), Config: c.Config, Ports: c.Ports, Grace: time.Second,
 	}
@@ -224,7 +229,7 @@ func (c *computeRun) listed(id string) (sdk.Instance, bool) {
 func (c *computeRun) same(what string, got, want sdk.Instance) {
 	c.Helper()
 	if !got.Created.Equal(want.Created) || got.Fingerprint != want.Fingerprint {
-		c.Errorf("%s: created %s with fingerprint %s, want those of the first: %s, %s",
+		c.Errorf("%s: it was created again, or has changed: time %s and fingerprint %s, want %s and %s",
 			what, got.Created, got.Fingerprint, want.Created, want.Fingerprint)
 	}
 	for port, address := range want.Addresses {

@@ -65,13 +65,15 @@ var computeDestroy = []computeCheck{
 		wantCode(c, err, sdk.CodeNotFound, "Inspect of a destroyed instance")
 	}},
 	{"destroy/leaves-others", "I5: Destroy of one instance does not affect the others", func(c *computeRun) {
-		one, two := c.spec(), c.spec()
+		one := c.spec()
+		two := c.specOf(one.ID + "0")
 		c.create(one)
 		other := c.create(two)
 		c.destroy(one.ID)
 		i, err := c.Driver.Inspect(c.Context(), two.ID)
 		if err != nil || i.State != sdk.StateRunning {
-			c.Fatalf("the other instance is %q, %v; want running", i.State, err)
+			c.Fatalf("after Destroy of %s, an instance whose id only begins with that is %q, %v; want running",
+				one.ID, i.State, err)
 		}
 		c.same("the other instance", i, other)
 	}},

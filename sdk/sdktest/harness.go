@@ -22,6 +22,9 @@ type Harness struct {
 	Stop, Start func(T)
 	// Slow delays every answer of the backend; 0 removes the delay.
 	Slow func(T, time.Duration)
+	// Foreign returns what the backend has that is not the driver's, such as a route that an operator has added. The
+	// text is the same as long as nothing changes that.
+	Foreign func(T) string
 	// Log returns everything that the driver's processes have logged so far.
 	Log func(T) string
 	// Footprint counts the open files and children of the driver's process.

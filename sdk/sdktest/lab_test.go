@@ -21,6 +21,9 @@ import (
 // lab has the common parts of the compute and traffic drivers with faults.
 type lab struct {
 	fault      string
+	isShared   bool              // the drivers have the scope cluster
+	wiped      atomic.Bool       // the foreign configuration was
+	attributes map[string]string // of the health
 	described  atomic.Int64
 	configured atomic.Int64
 	refused    atomic.Bool  // a Configure was; only faults look at it
@@ -55,7 +58,13 @@ func (l *lab) harness(
 			return l.log
 		},
 		Footprint: func(sdktest.T) int { return int(l.held.Load()) },
-		Rounds:    3,
+		Foreign: func(sdktest.T) string {
+			if l.wiped.Load() {
+				return ""
+			}
+			return "the intranet"
+		},
+		Rounds: 3,
 	}
 	if quick {
 		h.Patience, h.Soon = 2*time.Second, 500*time.Millisecond
@@ -110,7 +119,12 @@ func (l *lab) decode(schema sdk.Schema, config json.RawMessage) error {
 // spoil adds the fault to a description.
 func (l *lab) spoil(desc sdk.Description) sdk.Description {
 	n := l.described.Add(1)
+	if l.isShared {
+		desc.Scope = sdk.ScopeCluster
+	}
 	switch l.fault {
+	case "leaves an attribute to chance in a drill":
+		desc.Workload = append(sdk.Schema{{Name: "device", Type: cty.String, Doc: "Anything."}}, desc.Workload...)
 	case "holds without saying so":
 		desc.Capabilities = slices.DeleteFunc(desc.Capabilities, func(c sdk.Capability) bool { return c == sdk.CapHold })
 	case "ignores filters":
@@ -142,7 +156,7 @@ func (l *lab) probe(ctx context.Context, reachable func() bool, report func(sdk.
 	for first := true; ; first = false {
 		healthy := reachable() || l.fault == "healthy without its backend"
 		if first || healthy != said {
-			h := sdk.Health{Healthy: healthy}
+			h := sdk.Health{Healthy: healthy, Attributes: l.attributes}
 			if !healthy && l.fault != "gives no reason" {
 				h.Reason = "the backend does not answer"
 			}
@@ -160,6 +174,8 @@ func (l *lab) probe(ctx context.Context, reachable func() bool, report func(sdk.
 // leak simulates the faults that leave files, or resources of the process.
 func (l *lab) leak(dir, id string) {
 	switch l.fault {
+	case "replaces the whole configuration":
+		l.wiped.Store(true)
 	case "leaks files":
 		for n := range 3 {
 			_ = os.WriteFile(filepath.Join(dir, fmt.Sprintf("left-%s-%d", id, n)), nil, 0o600) //nolint:gosec // a test's own id

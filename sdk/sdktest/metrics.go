@@ -64,14 +64,17 @@ func MetricsChecks(open func(T) MetricsFixture) []Check {
 			q.Text = f.Empty
 			r, err := f.Driver.Query(t.Context(), q)
 			if err != nil || r.Status != sdk.ResultNoData || len(r.Series) != 0 {
-				t.Errorf("got %+v, %v; want %s without series", r, err, sdk.ResultNoData)
+				t.Errorf("a query without data returns %+v, %v; want %s without series", r, err, sdk.ResultNoData)
 			}
 		}},
 		Check{"query/invalid", "a query that the backend refuses is InvalidConfig at query", func(t T) {
 			f := open(t)
 			q := f.Query
 			q.Text = f.Invalid
-			_, err := f.Driver.Query(t.Context(), q)
+			r, err := f.Driver.Query(t.Context(), q)
+			if err == nil {
+				t.Fatalf("an invalid query has the status %s, want an error", r.Status)
+			}
 			wantInvalid(t, err, "query")
 		}},
 		Check{"query/cancelled", "a cancelled query returns soon", func(t T) {
@@ -92,7 +95,7 @@ func MetricsChecks(open func(T) MetricsFixture) []Check {
 			}
 			for _, s := range ask(t, f, f.Query).Series {
 				for _, p := range s.Samples {
-					if math.Abs(p.Value-*f.Want) > math.Abs(*f.Want)/1e6 {
+					if math.IsNaN(p.Value) || math.Abs(p.Value-*f.Want) > math.Abs(*f.Want)/1e6 {
 						t.Errorf("sample at %s of series %v is %v, want %v", p.At, s.Labels, p.Value, *f.Want)
 					}
 				}

@@ -18,6 +18,7 @@ import (
 // that must fail.
 type plane struct {
 	fault string
+	dir   string // for the states of shared targets
 
 	mu     sync.Mutex
 	routes map[string]*planeRoute

@@ -41,10 +41,10 @@ type soundCompute struct {
 }
 
 var instanceSchema = sdk.Schema{
-	{Name: "behaviour", Type: cty.String, Default: cty.StringVal("runs"), Doc: "What the instance does."},
-	{Name: "command", Type: cty.List(cty.String), Doc: "The same; behaviour wins."},
-	{Name: "key", Type: cty.String, Sensitive: true, Doc: "What clients have to show."},
-	{Name: "size", Type: cty.Number, Doc: "Anything."},
+	{Name: "behaviour", Type: cty.String, Default: cty.StringVal("runs"), Doc: "What it does.", InSandbox: sdk.SandboxKeep},
+	{Name: "command", Type: cty.List(cty.String), Doc: "The same; behaviour wins.", InSandbox: sdk.SandboxKeep},
+	{Name: "key", Type: cty.String, Sensitive: true, Doc: "What clients have to show.", InSandbox: sdk.SandboxKeep},
+	{Name: "size", Type: cty.Number, Doc: "Anything.", InSandbox: sdk.SandboxKeep},
 }
 
 func (d *soundCompute) is(fault string) bool { return d.fault == fault }
@@ -62,6 +62,7 @@ func (d *soundCompute) Describe(context.Context) (sdk.Description, error) {
 		Capabilities: []sdk.Capability{
 			sdk.CapLogs, sdk.CapUsage, sdk.CapArtifacts, sdk.CapContents, sdk.CapEvidence, sdk.CapVersions, sdk.CapCheck,
 			sdk.CapCommand, sdk.CapHealthCommand, sdk.CapExpandMounts, sdk.CapTerminal, sdk.CapSecrets, sdk.CapVolumes,
+			sdk.CapUploads, sdk.CapProcesses, sdk.CapContainers, sdk.CapSandbox,
 			sdk.CapHosts, sdk.CapProjects, sdk.CapImages, sdk.CapFindVolumes, sdk.CapExec,
 		}, Target: targetSchema, Workload: instanceSchema,
 	}), nil
@@ -154,6 +155,10 @@ func (d *soundCompute) read(t thing) sdk.Instance {
 		i.Addresses = map[string]string{}
 		for _, p := range t.spec.Ports {
 			i.Addresses[p.Name] = "127.0.0.1:20000"
+		}
+	case "loses the exit status":
+		if i.Exit != nil {
+			i.Exit = &sdk.Exit{Message: "exited"}
 		}
 	case "forgets labels":
 		i.Service, i.RevisionDigest = "", ""

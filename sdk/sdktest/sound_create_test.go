@@ -79,6 +79,9 @@ func (d *soundCompute) Create(ctx context.Context, spec sdk.InstanceSpec) (sdk.I
 	if err != nil && !d.is("makes what it refuses") {
 		return sdk.Instance{}, err
 	}
+	if d.is("has files of its own in a volume") && len(spec.Volumes) > 0 {
+		_ = os.WriteFile(path.Join(spec.Volumes[0].Source, "data.txt"), []byte("its own"), 0o600)
+	}
 	if d.is("ignores hosts") {
 		spec.Hosts = nil
 	}
@@ -131,6 +134,10 @@ func (d *soundCompute) make(ctx context.Context, t thing, behaviour string) (sdk
 	round := d.made[spec.ID]
 	d.mu.Unlock()
 	found, there := d.world.find(t.name)
+	if there && d.is("deletes what exists, and creates it again") {
+		d.world.remove(t.name)
+		there = false
+	}
 	if there && (d.is("creates twice") || d.is("creates twice after a restart") && round == 1 ||
 		d.is("creates twice after an outage") && d.lost.Load()) {
 		t.name += "-twin" + time.Now().String()
@@ -269,8 +276,8 @@ func (d *soundCompute) Destroy(ctx context.Context, id string, grace time.Durati
 	if d.dead.Load() {
 		return errKilled
 	}
-	if d.is("destroys all") {
-		for _, other := range d.world.of(d.cluster) {
+	for _, other := range d.world.of(d.cluster) {
+		if d.is("destroys all") || d.is("finds ids by their prefix") && strings.HasPrefix(other.name, name) {
 			d.world.remove(other.name)
 		}
 	}

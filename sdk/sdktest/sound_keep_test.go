@@ -3,6 +3,7 @@ package sdktest_test
 import (
 	"context"
 	"io"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -23,6 +24,9 @@ func (d *soundCompute) Resolve(_ context.Context, a sdk.Artifact) (sdk.Artifact,
 		return a, sdk.NotFound("there is no %s", a.Source)
 	}
 	a.Digest = sum(a.Source)
+	if filepath.IsAbs(a.Source) && !d.is("reads an upload only in Fetch") {
+		d.world.keep(a.Digest, a.Source)
+	}
 	if d.is("resolves anew each time") {
 		a.Digest = sum(a.Source + newTime())
 	}
@@ -40,7 +44,7 @@ func (d *soundCompute) Fetch(_ context.Context, a sdk.Artifact, progress func(sd
 		if d.is("fetch is not idempotent") {
 			return sdk.Conflict("%s is there already", a.Digest)
 		}
-	} else if missing(a) {
+	} else if missing(a) || filepath.IsAbs(a.Source) {
 		return sdk.NotFound("there is no %s", a.Source)
 	}
 	d.world.keep(a.Digest, a.Source)

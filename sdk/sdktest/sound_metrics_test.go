@@ -92,6 +92,8 @@ func (d *soundMetrics) Query(ctx context.Context, q sdk.Query) (sdk.Result, erro
 	switch {
 	case err != nil && d.fault == "calls a wrong query internal":
 		return r, errors.New("syntax error")
+	case err != nil && d.fault == "takes a wrong query for no data":
+		return sdk.Result{Status: sdk.ResultNoData}, nil
 	case d.fault == "calls no data an error" && r.Status == sdk.ResultNoData:
 		return r, sdk.NotFound("no data")
 	}
@@ -102,6 +104,8 @@ func (d *soundMetrics) Query(ctx context.Context, q sdk.Query) (sdk.Result, erro
 				s.Samples[n].Value *= 1000
 			case "gives samples without a time":
 				s.Samples[n].At = time.Time{}
+			case "gives NaN for a value":
+				s.Samples[n].Value = math.NaN()
 			case "gives infinities":
 				s.Samples[n].Value = math.Inf(1)
 			case "gives samples beyond the window":
@@ -191,6 +195,8 @@ func TestSoundMetrics(t *testing.T) {
 
 // wrongMetrics are metrics drivers with one fault each, and the check that must find it.
 var wrongMetrics = []wrong{
+	{"gives NaN for a value", "query/value"},
+	{"takes a wrong query for no data", "query/invalid"},
 	{"answers in another unit", "query/value"},
 	{"gives samples without a time", "query/window"},
 	{"gives infinities", "query/window"},

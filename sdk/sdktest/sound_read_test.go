@@ -230,6 +230,7 @@ func soundComputeFixture(
 ) func(sdktest.T) sdktest.ComputeFixture {
 	return func(t sdktest.T) sdktest.ComputeFixture {
 		w, l, req := newWorld(), newLab(fault), request(t)
+		l.isShared = strings.Contains(t.Name(), "shared/")
 		harness := l.harness(quick, &w.mu, &w.delay, func() { w.away(true) }, func() error { w.away(false); return nil })
 		if interrupts := strings.Contains(t.Name(), "-inside") ||
 			strings.HasSuffix(t.Name(), "-destroyed"); quick && interrupts {

@@ -79,6 +79,12 @@ func (d *soundTraffic) Configure(_ context.Context, req sdk.ConfigureRequest) er
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.lab.isShared && !d.is("keeps a shared state on one node") {
+		req.StateDir = filepath.Join(d.plane.dir, req.Cluster)
+		if err := os.MkdirAll(req.StateDir, 0o700); err != nil {
+			return err
+		}
+	}
 	if d.dir == "" {
 		if err := d.load(req.StateDir); err != nil {
 			return err
@@ -185,6 +191,15 @@ func (d *soundTraffic) Apply(ctx context.Context, r sdk.Route) error {
 	switch d.fault {
 	case "mangles unicode":
 		r.ID = strings.ToValidUTF8(strings.Map(func(c rune) rune { return c & 0x7f }, r.ID), "")
+	case "takes the weight 0 for unset":
+		r.Pools = slices.Clone(r.Pools)
+		for n := range r.Pools {
+			r.Pools[n].Weight = max(r.Pools[n].Weight, 1)
+		}
+	case "writes back what it has read without a lock":
+		read := append(d.plane.list(), r.ID)
+		_ = pause(ctx, 200*time.Millisecond)
+		defer d.removeIf(func(id string) bool { return !slices.Contains(read, id) })
 	case "truncates at a limit":
 		r.Pools = slices.Clone(r.Pools) // those of the caller are his own
 		for n, pool := range r.Pools {
@@ -317,9 +332,20 @@ func (d *soundTraffic) CountLatencies(ctx context.Context, id string) ([]sdk.End
 // List implements sdk.Traffic.
 func (d *soundTraffic) List(ctx context.Context) ([]string, error) {
 	if err := d.call(ctx); err != nil {
+		if d.is("takes a lost data plane for an empty one") {
+			return nil, nil
+		}
 		return nil, err
 	}
 	ids := d.plane.list()
+	if d.lab.isShared && !d.is("lists other clusters' routes") {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		ids = slices.DeleteFunc(ids, func(id string) bool { return d.state.Generations[id] == 0 })
+	}
+	if d.is("reads only the first page") {
+		ids = ids[:min(len(ids), 10)]
+	}
 	if d.is("list misses routes") && len(ids) > 1 {
 		ids = ids[:1]
 	}
@@ -352,7 +378,18 @@ func (d *soundTraffic) Remove(ctx context.Context, id string, generation uint64,
 		return err
 	}
 	d.plane.remove(id, generation, drain)
+	if d.is("finds ids by their prefix") {
+		d.removeIf(func(other string) bool { return strings.HasPrefix(other, id) })
+	}
 	return nil
+}
+
+func (d *soundTraffic) removeIf(isHit func(id string) bool) {
+	for _, id := range d.plane.list() {
+		if isHit(id) {
+			d.plane.remove(id, 0, 0)
+		}
+	}
 }
 
 // Hold implements sdk.Traffic.
@@ -370,6 +407,10 @@ func soundTrafficFixture(
 	return func(t sdktest.T) sdktest.TrafficFixture {
 		p, l, req := newPlane(fault), newLab(fault), request(t)
 		t.Cleanup(p.stop)
+		p.dir, l.isShared = t.TempDir(), strings.Contains(t.Name(), "shared/")
+		if strings.HasPrefix(fault, "unsupported.") {
+			l.attributes = map[string]string{fault: "it cannot"}
+		}
 		var current *soundTraffic
 		fresh := func(t sdktest.T) sdk.Traffic {
 			if current != nil {
@@ -396,4 +437,21 @@ func TestSoundTraffic(t *testing.T) {
 		t.Parallel()
 		sdktest.Traffic(t, soundTrafficFixture("", false, sdktest.ServeTraffic))
 	})
+}
+
+func TestUnsupportedFeaturesAreSkipped(t *testing.T) {
+	t.Parallel()
+	for feature, names := range map[string][]string{
+		sdk.UnsupportedCounts: {"observe/counts", "observe/errors", "observe/counters-kept"},
+		sdk.UnsupportedSplit:  {"switch/weights", "preview/header", "observe/down"},
+	} {
+		checks := sdktest.TrafficChecks(soundTrafficFixture(feature, false, direct[sdk.Traffic]))
+		for _, name := range names {
+			at := slices.IndexFunc(checks, func(c sdktest.Check) bool { return c.Name == name })
+			r := sdktest.Record(t.Context(), checks[at], time.Minute)
+			if r.Status != sdktest.Skipped || !strings.Contains(r.Detail, feature) {
+				t.Errorf("%s with %s: %s, %q", name, feature, r.Status, r.Detail)
+			}
+		}
+	}
 }

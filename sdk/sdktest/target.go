@@ -30,15 +30,7 @@ func checkTargetCheck(t T, d sdk.Driver, valid json.RawMessage) {
 // checkIdentity finds an identity that changes by itself. No node could keep the lease of such a target.
 func checkIdentity(t T, f commonFixture) {
 	t.Helper()
-	read := func(d sdk.Driver) (identity string) {
-		_ = within(t, f.patience(), "Probe", func(ctx context.Context) error { // other checks judge its errors
-			return d.Probe(ctx, func(h sdk.Health) error {
-				identity = h.Attributes[sdk.Identity]
-				return errors.New("enough")
-			})
-		})
-		return identity
-	}
+	read := func(d sdk.Driver) string { return f.attributes(t, d)[sdk.Identity] }
 	first := read(f.driver)
 	if first == "" {
 		return // it is optional
@@ -51,4 +43,16 @@ func checkIdentity(t T, f commonFixture) {
 	if second := read(next); second != first {
 		t.Errorf("the identity was %q, and is %q in a new process", first, second)
 	}
+}
+
+// attributes returns those of the first report of Probe.
+func (h *Harness) attributes(t T, d sdk.Driver) (attributes map[string]string) {
+	t.Helper()
+	_ = within(t, h.patience(), "Probe", func(ctx context.Context) error { // other checks judge its errors
+		return d.Probe(ctx, func(health sdk.Health) error {
+			attributes = health.Attributes
+			return errors.New("enough")
+		})
+	})
+	return attributes
 }

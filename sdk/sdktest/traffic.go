@@ -21,6 +21,9 @@ type TrafficFixture struct {
 	Config json.RawMessage // of the workload schema, for every route
 	// requests to a route's Listen reach its endpoints, for the protocols that the driver declares
 	DataPlane bool
+	// For a data plane on another host, ListenIP is its address for routes, which get ports from 10000 to 19999.
+	// EndpointIP is the address at which it reaches this machine. Both default to 127.0.0.1.
+	ListenIP, EndpointIP string
 
 	// Reopen ends the driver's process and returns a new, configured driver with the same state directory. Unconfigured
 	// does the same without Configure. Crash does the same while calls are running; those return an error.
@@ -48,7 +51,7 @@ func TrafficChecks(open func(T) TrafficFixture) []Check {
 	})
 	for _, group := range [][]trafficCheck{
 		trafficState, trafficMemory, trafficInterrupted, trafficRequests, trafficStreams, trafficRemoval, trafficCounts,
-		trafficHold, trafficSticky, trafficGuards, trafficFilters, trafficLimits, trafficBackend,
+		trafficHold, trafficSticky, trafficGuards, trafficFilters, trafficLimits, trafficBackend, trafficShared,
 	} {
 		for _, c := range group {
 			checks = append(checks, Check{c.name, c.promise, func(t T) {
@@ -79,11 +82,28 @@ func (c *trafficRun) has(capability sdk.Capability) bool {
 	return slices.Contains(describe(c.Context(), c, c.Driver).Capabilities, capability)
 }
 
+// needsFeature skips the check if the target reports an attribute such as sdk.UnsupportedCounts.
+func (c *trafficRun) needsFeature(unsupported string) {
+	c.Helper()
+	if why := c.attributes(c, c.Driver)[unsupported]; why != "" {
+		c.Skipf("not run: the target reports %s: %s", unsupported, why)
+	}
+}
+
+func (c *trafficRun) list() []string {
+	c.Helper()
+	ids, err := c.Driver.List(c.Context())
+	if err != nil {
+		c.Fatalf("List: %v", err)
+	}
+	return ids
+}
+
 // route returns a new HTTP route without pools. It is removed after the check.
 func (c *trafficRun) route() sdk.Route {
 	c.Helper()
 	r := sdk.Route{
-		ID: newID("conformance"), Generation: 1, Listen: FreeAddress(c), Protocol: sdk.ProtocolHTTP,
+		ID: newID("conformance"), Generation: 1, Listen: c.freeListen(), Protocol: sdk.ProtocolHTTP,
 		Drain: time.Second, Config: c.Config,
 	}
 	c.atEnd(func() {

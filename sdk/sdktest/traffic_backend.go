@@ -2,6 +2,7 @@ package sdktest
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/instarhq/instar/sdk"
@@ -12,10 +13,10 @@ var trafficBackend = []trafficCheck{
 		"backend/lost",
 		"without its data plane, Apply returns Unavailable, and Observe does not report the route as listening",
 		func(c *trafficRun) {
-			r := next(c.route(), pool(1, 1, blue))
+			r := next(c.route(), pool(1, 1, c.closed(1)))
 			c.apply(r)
 			over := c.outage(c, &c.ending)
-			newer := next(r, pool(2, 1, green))
+			newer := next(r, pool(2, 1, c.closed(2)))
 			err := within(c, c.patience(), "Apply without the data plane", func(ctx context.Context) error {
 				return c.Driver.Apply(ctx, newer)
 			})
@@ -30,6 +31,15 @@ var trafficBackend = []trafficCheck{
 				c.Errorf("Observe without the data plane: %+v, %v (code %q); want code %q, or not listening",
 					o, err, sdk.CodeOf(err), sdk.CodeUnavailable)
 			}
+			var ids []string
+			err = within(c, c.patience(), "List without the data plane", func(ctx context.Context) (err error) {
+				ids, err = c.Driver.List(ctx)
+				return err
+			})
+			if sdk.CodeOf(err) != sdk.CodeUnavailable && !slices.Contains(ids, r.ID) {
+				c.Errorf("List is empty or incomplete while the data plane is down: %q, %v; want code %q",
+					ids, err, sdk.CodeUnavailable)
+			}
 			over()
 			c.awaitBackend(r.ID)
 			c.oneOf(r, newer)
@@ -39,11 +49,11 @@ var trafficBackend = []trafficCheck{
 	},
 	{"backend/survives", "I7: after a restart, the data plane has the latest applied state", func(c *trafficRun) {
 		c.needsOutage(c)
-		old := next(c.route(), pool(1, 1, blue))
+		old := next(c.route(), pool(1, 1, c.closed(1)))
 		c.apply(old)
-		current := next(old, pool(2, 1, green))
+		current := next(old, pool(2, 1, c.closed(2)))
 		c.apply(current)
-		gone := next(c.route(), pool(1, 1, blue))
+		gone := next(c.route(), pool(1, 1, c.closed(1)))
 		c.apply(gone)
 		c.remove(gone, gone.Generation+1)
 		c.outage(c, &c.ending)()
@@ -78,11 +88,11 @@ var trafficBackend = []trafficCheck{
 		"backend/lost-inside-apply",
 		"I7: if the data plane stops during Apply, it starts again with the old or the new state", func(c *trafficRun) {
 			c.needsOutage(c)
-			r := next(c.route(), pool(1, 1, blue))
+			r := next(c.route(), pool(1, 1, c.closed(1)))
 			took := c.applied(r)
 			for n := range c.rounds() {
 				before := r
-				r = next(before, pool(n+2, 1, green))
+				r = next(before, pool(n+2, 1, c.closed(2)))
 				ended := make(chan error, 1)
 				go func() { ended <- c.Driver.Apply(c.Context(), r) }()
 				pause := time.NewTimer(c.moment(n, took))
@@ -108,10 +118,10 @@ var trafficBackend = []trafficCheck{
 			if c.Slow == nil {
 				c.Skipf("not run: the fixture has no Slow")
 			}
-			r := next(c.route(), pool(1, 1, blue))
+			r := next(c.route(), pool(1, 1, c.closed(1)))
 			c.apply(r)
 			c.atEnd(func() { c.Slow(c, 0) })
-			newer := next(r, pool(2, 1, green))
+			newer := next(r, pool(2, 1, c.closed(2)))
 			c.Slow(c, c.patience())
 			interrupted(c, "Apply to a slow data plane", c.aWhile()/10, c.soon(), func(ctx context.Context) error {
 				return c.Driver.Apply(ctx, newer)

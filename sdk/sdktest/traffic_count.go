@@ -8,6 +8,7 @@ import (
 
 var trafficCounts = []trafficCheck{
 	{"observe/errors", "the data plane counts 5xx answers as errors of the endpoint, but not 4xx", func(c *trafficRun) {
+		c.needsFeature(sdk.UnsupportedCounts)
 		b := startBackend(c, 1)
 		r := next(c.route(), pool(1, 1, b.address))
 		cl := c.client(r)
@@ -20,6 +21,7 @@ var trafficCounts = []trafficCheck{
 		c.counts(r, 4, 2)
 	}},
 	{"latencies/counts", "every answer is counted once, by the time that it took", func(c *trafficRun) {
+		c.needsFeature(sdk.UnsupportedCounts)
 		if !c.has(sdk.CapLatencies) {
 			c.Skipf("not run: the driver does not declare capability %q", sdk.CapLatencies)
 		}
@@ -54,8 +56,9 @@ var trafficCounts = []trafficCheck{
 		}
 	}},
 	{"observe/down", "an unreachable endpoint is reported as down, and a reachable one as up", func(c *trafficRun) {
+		c.needsFeature(sdk.UnsupportedSplit)
 		b := startBackend(c, 1)
-		dead := blue // a closed port
+		dead := c.closed(1) // a closed port
 		r := next(c.route(), pool(1, 1, b.address), pool(2, 0, dead))
 		r.Pools[1].Preview = true
 		cl := c.client(r)
@@ -72,6 +75,7 @@ var trafficCounts = []trafficCheck{
 	{
 		"observe/counters-kept", "Apply does not reset the counters of an endpoint that stays in the route",
 		func(c *trafficRun) {
+			c.needsFeature(sdk.UnsupportedCounts)
 			one, two := startBackend(c, 1), startBackend(c, 2)
 			r := next(c.route(), pool(1, 1, one.address))
 			cl := c.client(r)

@@ -85,6 +85,7 @@ func checkMaintenance(c *trafficRun) {
 	r := c.filtered(sdk.Filters{Maintenance: true, Pages: pages})
 	c.ask(insider, r, "a.example/", sdk.PreviewHeader+": next").want(503, "Content-Type", "text/html; charset=utf-8").
 		wantBody(pages.Maintenance)
+	c.needsFeature(sdk.UnsupportedSplit)
 	c.ask(insider, r, "a.example/", sdk.PreviewHeader+": 1").want(404)
 	address := c.serveHTTP(mirror)
 	r = next(r, pool(2, 0, address))

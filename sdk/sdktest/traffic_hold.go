@@ -12,7 +12,7 @@ var trafficHold = []trafficCheck{
 		if c.has(sdk.CapHold) {
 			c.Skipf("not run: the driver declares capability %q", sdk.CapHold)
 		}
-		r := next(c.route(), pool(1, 1, blue))
+		r := next(c.route(), pool(1, 1, c.closed(1)))
 		c.apply(r)
 		wantCode(c, c.Driver.Hold(c.Context(), r.ID, sdk.HoldLimits{}), sdk.CodeUnsupported, "Hold")
 		wantCode(c, c.Driver.Release(c.Context(), r.ID), sdk.CodeUnsupported, "Release")

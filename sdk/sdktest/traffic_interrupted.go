@@ -2,7 +2,6 @@ package sdktest
 
 import (
 	"context"
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -22,10 +21,10 @@ var trafficInterrupted = []trafficCheck{
 	{
 		"apply/cancelled-inside",
 		"an Apply that is cancelled at any time returns soon and leaves the old or the new state", func(c *trafficRun) {
-			r := next(c.route(), pool(1, 1, blue))
+			r := next(c.route(), pool(1, 1, c.closed(1)))
 			took := c.applied(r)
 			for n := range c.rounds() {
-				before, after := r, next(r, pool(n+2, 1, green))
+				before, after := r, next(r, pool(n+2, 1, c.closed(2)))
 				interrupted(c, "Apply", c.moment(n, took), c.soon(), func(ctx context.Context) error {
 					return c.Driver.Apply(ctx, after)
 				})
@@ -41,11 +40,11 @@ var trafficInterrupted = []trafficCheck{
 		"I7: if the driver is killed during Apply, it starts again with the old or the new state, and refuses older ones",
 		func(c *trafficRun) {
 			c.needsReopen()
-			oldest := next(c.route(), pool(1, 1, blue))
-			r := next(oldest, pool(2, 1, blue))
+			oldest := next(c.route(), pool(1, 1, c.closed(1)))
+			r := next(oldest, pool(2, 1, c.closed(1)))
 			took := c.applied(r)
 			for n := range c.rounds() {
-				before, after := r, next(r, pool(n+3, 1, green))
+				before, after := r, next(r, pool(n+3, 1, c.closed(2)))
 				r = after
 				c.crashed(c.moment(n, took), func(ctx context.Context, d sdk.Traffic) error { return d.Apply(ctx, after) })
 				c.oneOf(before, r)
@@ -62,13 +61,13 @@ var trafficInterrupted = []trafficCheck{
 		"I7: if the driver is killed during Remove, a repeated Remove removes the route, and its generation stays known",
 		func(c *trafficRun) {
 			c.needsReopen()
-			first := next(c.route(), pool(1, 1, blue))
+			first := next(c.route(), pool(1, 1, c.closed(1)))
 			c.apply(first)
 			began := time.Now()
 			c.remove(first, first.Generation+1)
 			took := time.Since(began)
 			for n := range c.rounds() {
-				r := next(c.route(), pool(1, 1, blue))
+				r := next(c.route(), pool(1, 1, c.closed(1)))
 				c.apply(r)
 				c.crashed(c.moment(n, took), func(ctx context.Context, d sdk.Traffic) error {
 					return d.Remove(ctx, r.ID, r.Generation+1, time.Second)
@@ -83,8 +82,8 @@ var trafficInterrupted = []trafficCheck{
 	{
 		"remove/older-generation", "I7: Remove with an older generation is Conflict and changes nothing",
 		func(c *trafficRun) {
-			old := next(c.route(), pool(1, 1, blue))
-			current := next(old, pool(2, 1, green))
+			old := next(c.route(), pool(1, 1, c.closed(1)))
+			current := next(old, pool(2, 1, c.closed(2)))
 			c.apply(current)
 			err := c.Driver.Remove(c.Context(), current.ID, old.Generation, 0)
 			wantCode(c, err, sdk.CodeConflict, "Remove with generation %d of a route of generation %d",
@@ -94,7 +93,7 @@ var trafficInterrupted = []trafficCheck{
 	},
 	{"remove/after-restart", "a new process can remove routes of the previous one", func(c *trafficRun) {
 		c.needsReopen()
-		r := next(c.route(), pool(1, 1, blue))
+		r := next(c.route(), pool(1, 1, c.closed(1)))
 		c.apply(r)
 		c.Driver = c.Reopen(c)
 		c.remove(r, r.Generation+1)
@@ -104,8 +103,8 @@ var trafficInterrupted = []trafficCheck{
 		"list/complete-after-restart", "List of a new process has every applied route, and no removed route",
 		func(c *trafficRun) {
 			c.needsReopen()
-			one, two, gone := next(c.route(), pool(1, 1, blue)), next(c.route(), pool(2, 1, green)), next(c.route(),
-				pool(1, 1, blue))
+			one, two, gone := next(c.route(), pool(1, 1, c.closed(1))), next(c.route(), pool(2, 1, c.closed(2))), next(c.route(),
+				pool(1, 1, c.closed(1)))
 			for _, r := range []sdk.Route{one, two, gone} {
 				c.apply(r)
 			}
@@ -124,13 +123,13 @@ var trafficInterrupted = []trafficCheck{
 func checkConcurrentGenerations(c *trafficRun) {
 	c.Helper()
 	const count = 8
-	r := next(c.route(), pool(1, 1, blue))
+	r := next(c.route(), pool(1, 1, c.closed(1)))
 	c.apply(r)
 	var routes []sdk.Route
 	for n := range count {
 		newer := r
 		newer.Generation += uint64(n) + 1
-		newer.Pools = []sdk.Pool{pool(int(newer.Generation), 1, fmt.Sprintf("127.0.0.1:%d", n+2))}
+		newer.Pools = []sdk.Pool{pool(int(newer.Generation), 1, c.closed(n+2))}
 		routes = append(routes, newer)
 	}
 	newest := routes[count-1]

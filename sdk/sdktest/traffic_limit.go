@@ -15,7 +15,7 @@ var trafficLimits = []trafficCheck{
 	{
 		"apply/schema", "Apply refuses a configuration that the workload schema does not allow, and leaves nothing",
 		func(c *trafficRun) {
-			r := next(c.route(), pool(1, 1, blue))
+			r := next(c.route(), pool(1, 1, c.closed(1)))
 			schema := describe(c.Context(), c, c.Driver).Workload
 			checkRefusals(c, refusals(c, schema, c.Config), func(config json.RawMessage) error {
 				refused := r
@@ -30,7 +30,7 @@ var trafficLimits = []trafficCheck{
 	{
 		"apply/invalid", "Apply refuses an invalid route with InvalidConfig at an attribute, and keeps the previous state",
 		func(c *trafficRun) {
-			r := next(c.route(), pool(1, 1, blue))
+			r := next(c.route(), pool(1, 1, c.closed(1)))
 			for what, spoil := range invalidRoutes {
 				c.refuses(r, what, spoil)
 			}
@@ -44,7 +44,7 @@ var trafficLimits = []trafficCheck{
 	},
 	{"secrets/workload", "an error or log line of Apply never repeats a sensitive value", func(c *trafficRun) {
 		secret := newID("s3cret")
-		r := next(c.route(), pool(1, 1, blue))
+		r := next(c.route(), pool(1, 1, c.closed(1)))
 		tried := checkSecrets(c, describe(c.Context(), c, c.Driver).Workload, c.Config, secret,
 			func(config json.RawMessage) error {
 				refused := r
@@ -62,7 +62,7 @@ var trafficLimits = []trafficCheck{
 			strings.Repeat("x", 1000),
 			newID("conformance-with-a-long-name-" + strings.Repeat("x", 20)),
 		} {
-			r := next(c.route(), pool(1, 1, blue))
+			r := next(c.route(), pool(1, 1, c.closed(1)))
 			r.ID, r.Pools[0].Endpoints[0].ID = id, id
 			err := within(c, c.patience(), "Apply with id "+clip(id),
 				func(ctx context.Context) error { return c.Driver.Apply(ctx, r) })
@@ -124,6 +124,12 @@ var trafficLimits = []trafficCheck{
 	}},
 }
 
+// Endpoints of routes that are refused for another reason.
+const (
+	blue  = "127.0.0.1:1"
+	green = "127.0.0.1:2"
+)
+
 // invalidRoutes are changes that make a route invalid.
 var invalidRoutes = map[string]func(*sdk.Route){
 	"without an id":                  func(r *sdk.Route) { r.ID = "" },
@@ -157,9 +163,9 @@ func (c *trafficRun) refuses(r sdk.Route, what string, spoil func(*sdk.Route)) {
 func (c *trafficRun) applyAndRemove(times int) {
 	c.Helper()
 	for range times {
-		r := next(c.route(), pool(1, 1, blue))
+		r := next(c.route(), pool(1, 1, c.closed(1)))
 		c.apply(r)
-		r = next(r, pool(2, 1, green))
+		r = next(r, pool(2, 1, c.closed(2)))
 		c.apply(r)
 		if err := c.Driver.Remove(c.Context(), r.ID, r.Generation+1, time.Millisecond); err != nil {
 			c.Fatalf("Remove: %v", err)

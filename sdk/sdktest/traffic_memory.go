@@ -10,7 +10,7 @@ import (
 
 var trafficMemory = []trafficCheck{
 	{"remove/idempotent", "Remove removes the route and is idempotent", func(c *trafficRun) {
-		r := next(c.route(), pool(1, 1, blue))
+		r := next(c.route(), pool(1, 1, c.closed(1)))
 		c.apply(r)
 		for range 3 {
 			c.remove(r, r.Generation+1)
@@ -23,8 +23,8 @@ var trafficMemory = []trafficCheck{
 		}
 	}},
 	{"remove/older-apply", "I7: an older Apply does not restore a removed route", func(c *trafficRun) {
-		old := next(c.route(), pool(1, 1, blue))
-		current := next(old, pool(2, 1, green))
+		old := next(c.route(), pool(1, 1, c.closed(1)))
+		current := next(old, pool(2, 1, c.closed(2)))
 		c.apply(current)
 		c.remove(current, current.Generation+1)
 		for _, r := range []sdk.Route{old, current} {
@@ -39,8 +39,8 @@ var trafficMemory = []trafficCheck{
 	}},
 	{"apply/survives-restart", "applied routes are kept when the driver's process is replaced", func(c *trafficRun) {
 		c.needsReopen()
-		r := next(c.route(), pool(1, 100, blue), sdk.Pool{
-			Revision: 2, Preview: true, Endpoints: []sdk.Endpoint{{ID: "web-2", Address: green}},
+		r := next(c.route(), pool(1, 100, c.closed(1)), sdk.Pool{
+			Revision: 2, Preview: true, Endpoints: []sdk.Endpoint{{ID: "web-2", Address: c.closed(2)}},
 		})
 		c.apply(r)
 		c.Driver = c.Reopen(c)
@@ -50,8 +50,8 @@ var trafficMemory = []trafficCheck{
 		"apply/older-generation-after-restart", "I7: a new process refuses older generations, also of removed routes",
 		func(c *trafficRun) {
 			c.needsReopen()
-			kept, removed := next(c.route(), pool(1, 1, blue)), next(c.route(), pool(1, 1, blue))
-			newer := next(kept, pool(2, 1, green))
+			kept, removed := next(c.route(), pool(1, 1, c.closed(1))), next(c.route(), pool(1, 1, c.closed(1)))
+			newer := next(kept, pool(2, 1, c.closed(2)))
 			c.apply(newer)
 			c.apply(removed)
 			c.remove(removed, removed.Generation+1)
@@ -63,7 +63,7 @@ var trafficMemory = []trafficCheck{
 		},
 	},
 	{"apply/cancelled", "a cancelled Apply returns soon and can be repeated", func(c *trafficRun) {
-		r := next(c.route(), pool(1, 1, blue))
+		r := next(c.route(), pool(1, 1, c.closed(1)))
 		ctx, cancel := context.WithCancel(c.Context())
 		cancel()
 		ended := make(chan error, 1)

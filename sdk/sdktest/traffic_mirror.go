@@ -2,6 +2,7 @@ package sdktest
 
 import (
 	"bufio"
+	"cmp"
 	"io"
 	"net"
 	"net/http"
@@ -49,7 +50,7 @@ func mirror(w http.ResponseWriter, r *http.Request) {
 // listen opens a socket for an endpoint. It is closed after the check.
 func (c *trafficRun) listen() net.Listener {
 	c.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := net.Listen("tcp", net.JoinHostPort(cmp.Or(c.EndpointIP, insider), "0"))
 	if err != nil {
 		c.Fatalf("backend: %v", err)
 	}
@@ -98,7 +99,14 @@ const (
 // connectFrom opens a connection to a route, and sends a text.
 func (c *trafficRun) connectFrom(source string, r sdk.Route, text string) net.Conn {
 	c.Helper()
-	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(source)}}
+	if source == outsider || r.Filters != nil && len(r.Filters.Allow) > 0 {
+		c.needsLocal()
+	}
+	var dialer net.Dialer
+	if !c.isRemote() {
+		dialer.LocalAddr = &net.TCPAddr{IP: net.ParseIP(source)}
+	}
+
 	conn, err := dialer.DialContext(c.Context(), "tcp", r.Listen)
 	if err != nil {
 		c.Fatalf("connect from %s: %v", source, err)

@@ -98,6 +98,7 @@ var trafficRemoval = []trafficCheck{
 			b := startBackend(c, 1)
 			r := next(c.route(), pool(1, 1, b.address))
 			cl := c.client(r)
+			c.needsLocal()
 			occupant := occupy(c, r.Listen)
 			err := within(c, c.patience(), "Apply at an address in use",
 				func(ctx context.Context) error { return c.Driver.Apply(ctx, r) })

@@ -14,6 +14,7 @@ import (
 
 var trafficRequests = []trafficCheck{
 	{"switch/weights", "requests follow the weights", func(c *trafficRun) {
+		c.needsFeature(sdk.UnsupportedSplit)
 		one, two, none := startBackend(c, 1), startBackend(c, 2), startBackend(c, 3)
 		r := next(c.route(), pool(1, 3, one.address), pool(2, 1, two.address), pool(3, 0, none.address))
 		cl := c.client(r)
@@ -35,6 +36,7 @@ var trafficRequests = []trafficCheck{
 	{
 		"preview/header", "the preview header selects a preview pool and no other, and does not reach the instance",
 		func(c *trafficRun) {
+			c.needsFeature(sdk.UnsupportedSplit)
 			blue, green := startBackend(c, 1), startBackend(c, 2)
 			r := next(c.route(), pool(1, 1, blue.address), pool(2, 0, green.address))
 			r.Pools[1].Preview = true
@@ -107,6 +109,7 @@ var trafficRequests = []trafficCheck{
 		},
 	},
 	{"observe/counts", "the data plane counts requests, errors and latency", func(c *trafficRun) {
+		c.needsFeature(sdk.UnsupportedCounts)
 		b := startBackend(c, 1)
 		r := next(c.route(), pool(1, 1, b.address))
 		cl := c.client(r)

@@ -10,6 +10,7 @@ import (
 
 var trafficSticky = []trafficCheck{
 	{"sticky/stays", "a client that the new revision has served stays there while its weight grows", func(c *trafficRun) {
+		c.needsFeature(sdk.UnsupportedSplit)
 		one, two, r := c.stickyRoute()
 		r = next(r, pool(1, 3, one.address), pool(2, 1, two.address))
 		c.apply(r)
@@ -44,6 +45,7 @@ var trafficSticky = []trafficCheck{
 	{
 		"sticky/preview", "the preview cookie has the effect of the header, or none if there is no such preview",
 		func(c *trafficRun) {
+			c.needsFeature(sdk.UnsupportedSplit)
 			one, two, r := c.stickyRoute()
 			r = next(r, pool(1, 1, one.address), pool(2, 0, two.address))
 			r.Pools[1].Preview = true

@@ -134,8 +134,9 @@ func (w *world) start(name, behaviour string) error {
 			shown += "\n" + strings.TrimSuffix(string(m.Data), "\n")
 		}
 		for _, v := range t.spec.Volumes {
-			data, _ := os.ReadFile(filepath.Join(v.Source, "data.txt"))
-			shown += "\n" + strings.TrimSuffix(string(data), "\n")
+			if data, err := os.ReadFile(filepath.Join(v.Source, "data.txt")); err == nil {
+				shown += "\n" + strings.TrimSuffix(string(data), "\n")
+			}
 		}
 		for _, l := range strings.Split(shown, "\n") {
 			line("stdout", l)

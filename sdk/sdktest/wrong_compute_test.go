@@ -50,6 +50,11 @@ var wrongCompute = []wrong{
 	{"takes a lost backend for an empty one", "backend/lost-watch"},
 	{"says yes without the backend", "backend/lost"},
 	{"blocks on cancel", "backend/slow"},
+	{"lists what it remembers", "shared/other-node"},
+	{"replaces the whole configuration", "backend/foreign"},
+	{"finds ids by their prefix", "destroy/leaves-others"},
+	{"deletes what exists, and creates it again", "create/same-id-once"},
+	{"loses the exit status", "destroy/exited"},
 	// I3
 	{"an id with another revision succeeds", "create/other-revision"},
 	{"the fingerprint never changes", "fingerprint/stable"},
@@ -124,6 +129,10 @@ var wrongCompute = []wrong{
 	{"loses the status of a command", "exec/status"},
 	{"attaches to any instance", "terminal/attach"},
 	{"keeps a program running without its client", "terminal/hang-up"},
+	{"reads an upload only in Fetch", "upload/kept"},
+	{"leaves an attribute to chance in a drill", "sandbox/declared"},
+	{"has files of its own in a volume", "processes/see-node"},
+	{"has files of its own in a volume", "containers/nested-mount"},
 	// What is refused.
 	{"makes what it refuses", "create/unknown-attribute"},
 	{"accepts unknown attributes", "create/unknown-attribute"},

@@ -44,6 +44,9 @@ func mustAllFail(t *testing.T, list []wrong, checks func(fault string) []sdktest
 			if r.Status != sdktest.Failed || strings.Contains(r.Detail, "panic: ") {
 				t.Errorf("the fault %q: check %q: %s, %q; want it to fail", w.fault, w.check, r.Status, r.Detail)
 			}
+			if bug, isTypical := typical[w]; isTypical && !strings.Contains(r.Detail, bug.says) {
+				t.Errorf("the message does not name the bug (%s): %q lacks %q", bug.report, r.Detail, bug.says)
+			}
 		})
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -33,6 +34,9 @@ type Backend struct {
 	Written func(context.Context, sdk.ConfigureRequest, sdk.Instance) (string, error)
 	// Change changes a running instance, so that it differs from its specification.
 	Change func(ctx context.Context, req sdk.ConfigureRequest, id string) error
+	// Foreign returns what the backend has that is not the driver's, such as a route that was added by hand before the
+	// verification. The text is the same as long as nothing changes that.
+	Foreign func(context.Context, sdk.ConfigureRequest) (string, error)
 	// Limit is the time limit of each function; 0: a minute.
 	Limit time.Duration
 }
@@ -40,6 +44,7 @@ type Backend struct {
 // outside calls the functions of the backend, and remembers what must be undone.
 type outside struct {
 	backend Backend
+	foreign string // the result of Foreign before the driver has run
 
 	mu   sync.Mutex
 	down *sdk.ConfigureRequest // the target for which the backend is stopped; nil: the backend runs
@@ -109,6 +114,14 @@ func (o *outside) written(ctx context.Context, req sdk.ConfigureRequest, i sdk.I
 	return text, err
 }
 
+func (o *outside) readForeign(ctx context.Context, req sdk.ConfigureRequest) (text string, err error) {
+	err = o.act(ctx, func(ctx context.Context) error {
+		text, err = o.backend.Foreign(ctx, req)
+		return err
+	})
+	return strings.TrimSpace(text), err
+}
+
 // change changes an instance at the backend.
 func (o *outside) change(ctx context.Context, req sdk.ConfigureRequest, id string) error {
 	return o.act(ctx, func(ctx context.Context) error { return o.backend.Change(ctx, req, id) })
@@ -149,8 +162,19 @@ func (o *outside) try(ctx context.Context, req sdk.ConfigureRequest) error {
 				list, req.Cluster)
 		}
 	}
-	if o.backend.Stop == nil {
+	if o.backend.Stop != nil {
+		if err := errors.Join(o.stop(ctx, req), o.start(ctx, req)); err != nil {
+			return err
+		}
+	}
+	if o.backend.Foreign == nil {
 		return nil
 	}
-	return errors.Join(o.stop(ctx, req), o.start(ctx, req))
+
+	var err error
+	o.foreign, err = o.readForeign(ctx, req)
+	if err == nil && o.foreign == "" {
+		return errors.New("-foreign: it printed nothing; configure something by hand that survives a restart of the backend")
+	}
+	return err
 }

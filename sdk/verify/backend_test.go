@@ -22,6 +22,7 @@ import (
 func atWarehouse(t *testing.T, fault string) verify.Options {
 	t.Helper()
 	dir, commands := startedWarehouse(t)
+	commands.Foreign = "ls -d " + dir
 	behaves := func(how string) json.RawMessage { return json.RawMessage(`{"behaviour": "` + how + `"}`) }
 	return verify.Options{
 		Target: json.RawMessage(fmt.Sprintf(`{"dir": %q, "fault": %q}`, dir, fault)), Backend: commands.Backend(),
@@ -38,7 +39,7 @@ func TestEveryCheckRuns(t *testing.T) {
 		t.Fatalf("report: %s, %v", table(t, r), err)
 	}
 	for _, result := range r.Results {
-		wantReason(t, result, "the driver does not declare capability")
+		wantReason(t, result, "the driver does not declare capability", "does not have the scope cluster")
 	}
 }
 

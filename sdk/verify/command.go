@@ -33,6 +33,7 @@ type Commands struct {
 	Holds       string        // -holds: one line on standard output for each instance
 	Written     string        // -written: prints what the instance has written to stdout, without the driver
 	Change      string        // -change
+	Foreign     string        // -foreign: prints what the backend has that is not the driver's
 	Limit       time.Duration // of each command, which is killed after that; 0: a minute
 }
 
@@ -74,6 +75,11 @@ func (c Commands) Backend() Backend {
 		b.Change = func(ctx context.Context, req sdk.ConfigureRequest, id string) error {
 			_, err := shell(ctx, "-change", c.Change, req, "VERIFY_INSTANCE="+id)
 			return err
+		}
+	}
+	if c.Foreign != "" {
+		b.Foreign = func(ctx context.Context, req sdk.ConfigureRequest) (string, error) {
+			return shell(ctx, "-foreign", c.Foreign, req)
 		}
 	}
 	return b

@@ -39,8 +39,8 @@ func (v *verifier) traffic(t sdktest.T) sdktest.TrafficFixture {
 	p := &processes{v: v, target: target, kind: sdk.KindTraffic}
 	return sdktest.TrafficFixture{
 		Driver: opened[sdk.Traffic](p)(t), Configure: target.request, Config: v.options.Workload,
-		DataPlane: v.options.DataPlane,
-		Reopen:    opened[sdk.Traffic](p), Unconfigured: launched[sdk.Traffic](p), Crash: opened[sdk.Traffic](p),
+		DataPlane: v.options.DataPlane, ListenIP: v.options.ListenIP, EndpointIP: v.options.EndpointIP,
+		Reopen: opened[sdk.Traffic](p), Unconfigured: launched[sdk.Traffic](p), Crash: opened[sdk.Traffic](p),
 		Harness: p.harness(),
 	}
 }

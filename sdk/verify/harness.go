@@ -32,7 +32,23 @@ func (p *processes) harness() sdktest.Harness {
 	if o.Backend.Slow != nil {
 		h.Slow = func(t sdktest.T, by time.Duration) { must(t, p.v.outside.delay(t.Context(), p.target.request, by)) }
 	}
+	if o.Backend.Foreign != nil {
+		h.Foreign = p.foreign
+	}
 	return h
+}
+
+// foreign also finds what the driver has changed during earlier checks.
+func (p *processes) foreign(t sdktest.T) string {
+	text, err := p.v.outside.readForeign(t.Context(), p.target.request)
+	if err != nil {
+		text = err.Error()
+	}
+	if first := p.v.outside.foreign; text != first {
+		t.Fatalf("the driver has changed or removed configuration that is not its own: it is %.300q, and it was %.300q",
+			text, first)
+	}
+	return text
 }
 
 // log returns what the processes of the target have logged.

@@ -114,6 +114,10 @@ var needs = []need{
 			"backend/lost-inside-create backend/lost-inside-destroy backend/survives backend/survives-requests " +
 			"backend/lost-inside-apply",
 	},
+	{"", "-foreign", "a command that prints what others have configured at the backend", "", "backend/foreign"},
+	{sdk.KindCompute, "-artifact", "an artifact", sdk.CapUploads, "upload/kept"},
+	{sdk.KindCompute, "-shows", "an instance that writes its files", sdk.CapProcesses, "processes/see-node"},
+	{sdk.KindCompute, "-shows", "an instance that writes its files", sdk.CapContainers, "containers/nested-mount"},
 	{"", "-backend-slow", "a backend that can be slowed down", "", "backend/slow"},
 }
 
@@ -123,7 +127,7 @@ func (o Options) given() map[string]bool {
 		"-artifact": o.Artifact != "", "-missing": o.Missing != "", "-attested": o.Attested != "",
 		"-exits": o.Exits != nil, "-talks": o.Talks != nil, "-fails": o.Fails != nil,
 		"-stubborn": o.Stubborn != nil, "-shows": o.Shows != nil, "-shows-hosts": o.ShowsHosts != nil, "-mounts": o.Mounts,
-		"-holds": o.Backend.Holds != nil, "-change": o.Backend.Change != nil,
+		"-holds": o.Backend.Holds != nil, "-change": o.Backend.Change != nil, "-foreign": o.Backend.Foreign != nil,
 		"-data-plane": o.DataPlane, "-query": o.Query != "", "-empty-query": o.Empty != "", "-invalid-query": o.Invalid != "",
 		"-want": o.Want != nil, "-stale-query": o.Stale != "",
 		"-backend-stop and -backend-start": o.Backend.Stop != nil, "-backend-slow": o.Backend.Slow != nil,

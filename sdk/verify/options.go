@@ -3,6 +3,8 @@ package verify
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
+	"net"
 	"regexp"
 	"time"
 
@@ -35,6 +37,8 @@ type Options struct {
 
 	// Traffic.
 	DataPlane bool // send requests through the routes
+	// For a data plane on another host: its address for routes, and the address at which it reaches this machine.
+	ListenIP, EndpointIP string
 
 	// Metrics.
 	Query   string   // a query with data
@@ -60,7 +64,20 @@ func (o Options) check() error {
 	if (o.Backend.Stop == nil) != (o.Backend.Start == nil) {
 		return errors.New("the backend needs both Stop and Start, or neither")
 	}
-	return nil
+	if o.ListenIP+o.EndpointIP == "" {
+		return nil
+	}
+
+	for _, text := range []string{o.ListenIP, o.EndpointIP} {
+		if ip := net.ParseIP(text); ip == nil || ip.IsUnspecified() {
+			return fmt.Errorf("-listen-ip and -endpoint-ip both need an IP address (example: 10.0.0.5), not %q", text)
+		}
+	}
+	l, err := net.Listen("tcp", net.JoinHostPort(o.EndpointIP, "0"))
+	if err != nil {
+		return fmt.Errorf("-endpoint-ip must be an address of this machine: %w", err)
+	}
+	return l.Close()
 }
 
 // limit returns the time limit of one check.

@@ -164,7 +164,7 @@ func TestASoundDriverPasses(t *testing.T) {
 	}
 	for _, result := range r.Results {
 		wantReason(t, result, "give -data-plane", `"hold"`, "does not declare capability", "is sensitive",
-			"give -backend-stop and -backend-start", "give -backend-slow")
+			"give -backend-stop and -backend-start", "give -backend-slow", "give -foreign", "the scope cluster")
 	}
 }
 

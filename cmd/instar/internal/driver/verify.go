@@ -167,6 +167,12 @@ func verifyFlags() []cli.Flag {
 		command("change", "compute: CMD changes the running instance $VERIFY_INSTANCE without the driver, so that "+
 			"the driver must report drift"),
 		&cli.BoolFlag{Name: "data-plane", Usage: "traffic: send requests through the routes"},
+		&cli.StringFlag{
+			Name: "listen-ip", Usage: "traffic: the `IP` of a data plane on another host; routes get its ports 10000 to 19999",
+		},
+		&cli.StringFlag{Name: "endpoint-ip", Usage: "traffic: the `IP` at which that data plane reaches this machine"},
+		command("foreign", "CMD prints something that you have configured at the backend by hand; the driver must not "+
+			"change it"),
 		&cli.StringFlag{Name: "query", Usage: "metrics: a query that has data"},
 		&cli.StringFlag{Name: "empty-query", Usage: "metrics: a query without data"},
 		&cli.StringFlag{Name: "invalid-query", Usage: "metrics: a query that the backend refuses"},
@@ -215,13 +221,13 @@ func verifyOptions(c *cli.Context) (verify.Options, error) {
 		Artifact: c.String("artifact"), Missing: c.String("missing"), Attested: c.String("attested"),
 		Ports: ui.ListFlag(c, "port"), Mounts: c.Bool("mounts"),
 		DataPlane: c.Bool("data-plane"), Query: c.String("query"), Empty: c.String("empty-query"),
-		Invalid: c.String("invalid-query"),
-		Stale:   c.String("stale-query"), Window: c.Duration("window"), Rounds: c.Int("rounds"),
+		Invalid: c.String("invalid-query"), ListenIP: c.String("listen-ip"), EndpointIP: c.String("endpoint-ip"),
+		Stale: c.String("stale-query"), Window: c.Duration("window"), Rounds: c.Int("rounds"),
 		Patience: c.Duration("patience"), Soon: c.Duration("soon"), StartTimeout: c.Duration("start-timeout"),
 		Backend: verify.Commands{
 			Stop: c.String("backend-stop"), Start: c.String("backend-start"), Slow: c.String("backend-slow"),
 			Holds: c.String("holds"), Written: c.String("written"), Change: c.String("change"),
-			Limit: c.Duration("command-timeout"),
+			Limit: c.Duration("command-timeout"), Foreign: c.String("foreign"),
 		}.Backend(),
 	}
 	if err := checkVerifyNumbers(c, o); err != nil {
