@@ -37,7 +37,7 @@ func (u commands) targetCommand() *cli.Command {
 			},
 			{
 				Name: "give-up", Usage: "stop waiting for a target that cannot be controlled", ArgsUsage: "TARGET",
-				Description: "Instances end, even if a traffic target still sends to them. Those of a shared compute\n" +
+				Description: "Instances end, even if a traffic target still sends to them. Those of a compute\n" +
 					"target count as gone. A target is used again when it is healthy.\n\n" +
 					"Example:\n  instar target give-up traffic/haproxy/local -node n3",
 				Flags: []cli.Flag{
