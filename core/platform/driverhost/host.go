@@ -34,7 +34,7 @@ type Config struct {
 	// TrustedDir has binaries that need no entry in the lock file; empty: none.
 	TrustedDir string
 	// Published returns the drivers of all nodes; nil: none.
-	Published func() []core.Driver
+	Published func() []core.Driver `json:"-"`
 
 	timing timing // for tests; zero: defaultTiming
 }
