@@ -177,7 +177,7 @@ func (s *stage) testRoles(t *testing.T) {
 			token, err := s.api.CreateToken(t.Context(), client.Write{}, c.token)
 			check(t, err)
 			p := s.open(t, s.console(0)+"#token="+token.Text)
-			views := []string{"environments", "patches", "certificates", "backups", "nodes"}
+			views := []string{"environments", "patches", "certificates", "backups", "volumes", "nodes", "nodes/n1"}
 			for _, name := range serviceTabs {
 				views = append(views, "services/ledger/"+name)
 			}

@@ -113,6 +113,8 @@ func (s *stage) testViews(t *testing.T) {
 		{"services/shop?since=24h", "no node has a metrics target"},
 		{"reports", "Create report"},
 		{"nodes", "n1 ready leader"},
+		{"nodes/n1", "The node has no volume"},
+		{"volumes", "No service has a volume"},
 		{"snapshots", "No drill has run yet"},
 		{"drivers", "1 of 1 healthy"},
 		{"drivers/compute/process", "command list(string)"},

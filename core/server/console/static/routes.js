@@ -10,6 +10,7 @@ import { environmentsView } from './views/environments.js';
 import { eventsView } from './views/events.js';
 import { instancesView } from './views/instances.js';
 import { logsView } from './views/logs.js';
+import { nodeView } from './views/node.js';
 import { nodesView } from './views/nodes.js';
 import { overviewView } from './views/overview.js';
 import { patchesView } from './views/patches.js';
@@ -24,6 +25,7 @@ import { serviceView } from './views/service.js';
 import { snapshotsView } from './views/snapshots.js';
 import { sourcesView } from './views/sources.js';
 import { timeMachineView } from './views/time-machine.js';
+import { volumesView } from './views/volumes.js';
 import { vulnerabilitiesView } from './views/vulnerabilities.js';
 
 /** A view gets its page, and the parts of the address that stand for each "*". */
@@ -48,6 +50,8 @@ const routes = new Map([
   ['patches', patchesView],
   ['reports', reportsView],
   ['nodes', nodesView],
+  ['nodes/*', nodeView],
+  ['volumes', volumesView],
   ['certificates', certificatesView],
   ['backups', backupsView],
   ['snapshots', snapshotsView],

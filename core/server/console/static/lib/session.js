@@ -85,6 +85,7 @@ export async function restoreSession() {
 
 // The API decides what a user may do. These functions only hide what it would refuse.
 
+export const canAdminister = () => session.user.role === 'admin';
 export const canOperate = () => ['admin', 'operator'].includes(session.user.role);
 export const canAudit = () => canOperate() || session.user.role === 'auditor';
 const matches = (pattern, service) => (pattern.endsWith('*') ? service.startsWith(pattern.slice(0, -1)) : pattern === service);

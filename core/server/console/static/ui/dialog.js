@@ -1,7 +1,7 @@
 /** @file The dialog that confirms each change and asks for its reason, and the message after it. */
 
 import { randomText } from '../lib/bytes.js';
-import { h } from '../lib/dom.js';
+import { h, redraw } from '../lib/dom.js';
 import { SECOND } from '../lib/time.js';
 import { form, input, submit, Task } from './form.js';
 import { icon } from './icons.js';
@@ -19,7 +19,10 @@ const TOAST_TIME = 6 * SECOND;
  * @property {'primary' | 'danger'} [kind]
  * @property {(options: import('../lib/api.js').Options, values: object) => Promise<object>} [send]
  * Gets the options for write(). Without it, the dialog only informs.
+ * @property {() => Promise<Plan>} [next] Plans the following step, whose dialog opens after this one.
  */
+
+/** @typedef {Omit<Change, 'label'> & {label?: string}} Plan */
 
 /** @type {{change: Change, task: Task, requestID: string, closed: AbortController} | undefined} */
 let current;
@@ -33,8 +36,10 @@ export function confirmChange(change) {
     if (!change.send) return;
     const { note, receipt, warnings } = await change.send({ requestID, reason: values.reason, signal: closed.signal }, values);
     outcome = { text: note ?? (receipt?.seq ? `Done, as record ${receipt.seq} of the audit log.` : 'Accepted.'), until: Date.now() + TOAST_TIME };
-    if (!closed.signal.aborted) closeDialog();
-    if (warnings) confirmChange({ label: change.label, title: change.title, effect: outcome.text, isResult: true, details: warnings.map((text) => callout('warn', text)) });
+    const isOpen = !closed.signal.aborted;
+    if (isOpen) closeDialog();
+    if (isOpen && change.next) await confirmPlan(change.title, change.next, change.kind);
+    else if (warnings) confirmChange({ label: change.label, title: change.title, effect: outcome.text, isResult: true, details: warnings.map((text) => callout('warn', text)) });
   });
   current = { change, task, requestID, closed };
 }
@@ -43,20 +48,28 @@ export function confirmChange(change) {
 export const changeButton = (change) => button(change.label, () => confirmChange(change), change.kind);
 
 /**
- * A button that reads the plan of a change, and shows it in the dialog. Without a plan, nothing can be confirmed.
+ * Reads the plan of a change, and shows it in the dialog. Without a plan, nothing can be confirmed.
  * @param {string} label
- * @param {() => Promise<Omit<Change, 'label'>>} plan
+ * @param {() => Promise<Plan>} plan
  * @param {Change['kind']} [kind]
  */
-export function plannedButton(label, plan, kind) {
-  return button(label, async () => {
-    confirmChange({ label, title: label, effect: 'Reading the plan…' });
-    const waiting = current;
-    const refusal = (error) => ({ title: label, effect: 'This is not possible now.', details: problem(error) });
-    const change = await plan().catch(refusal);
-    if (waiting) Object.assign(waiting.change, { kind }, change);
-  });
+async function confirmPlan(label, plan, kind) {
+  confirmChange({ label, title: label, effect: 'Reading the plan…' });
+  redraw();
+  const waiting = current;
+  const refusal = (error) => ({ title: label, effect: 'This is not possible now.', details: problem(error) });
+  const change = await plan().catch(refusal);
+  if (waiting) Object.assign(waiting.change, { kind }, change);
 }
+
+/**
+ * A button that opens the dialog with a plan.
+ * @param {string} label
+ * @param {() => Promise<Plan>} plan
+ * @param {Change['kind']} [kind] Of the button in the dialog.
+ * @param {Change['kind']} [ownKind]
+ */
+export const plannedButton = (label, plan, kind, ownKind) => button(label, () => confirmPlan(label, plan, kind), ownKind);
 
 /** Closes the dialog, and stops repeating its request. */
 function closeDialog() {

@@ -13,6 +13,7 @@ const linkIfReadable = (name, path) => (canRead(name) ? link(`#/services/${path}
 export const serviceLink = (name) => linkIfReadable(name, name);
 export const serviceLinks = (names, tab = '') =>
   h('div.row', names.map((name) => h('span', linkIfReadable(name, `${name}/${tab}`))));
+export const nodeLink = (name) => link(`#/nodes/${name}`, name);
 export const instanceLink = (id) => link(`#/instances/${id}`, code(id));
 /**
  * @param {object} rollout
@@ -74,7 +75,7 @@ export function instanceTable(rows, loads) {
       ['State', (view) => badge(instanceState(view))],
       ['Service', ({ instance }) => serviceLink(instance.service)],
       ['Revision', ({ instance }) => revision(instance.revision)],
-      ['Node', ({ instance }) => instance.node],
+      ['Node', ({ instance }) => nodeLink(instance.node)],
       measured('Requests/s', 'requests', number),
       measured('CPU', 'cpu', number),
       measured('Memory', 'memory', bytes),

@@ -26,4 +26,8 @@ export function riskDetails({ cause, since, next, next_at: nextAt, hint }, maxLi
   ];
 }
 
-export const riskCallout = (risk) => callout(toneOf(risk.severity) ?? 'info', risk.message, riskDetails(risk));
+/** A Risk with the button for its next step. */
+export const riskCalloutWith = (risk, action) =>
+  callout(toneOf(risk.severity) ?? 'info', risk.message, riskDetails(risk), action);
+
+export const riskCallout = (risk) => riskCalloutWith(risk);

@@ -34,6 +34,7 @@ const MENU = {
   Cluster: [
     { path: 'nodes', label: 'Nodes' },
     { path: 'certificates', label: 'Certificates' },
+    { path: 'volumes', label: 'Volumes' },
     { path: 'backups', label: 'Backups', isAllowed: canReadAll },
     { path: 'snapshots', label: 'Snapshots', isAllowed: canReadAll },
     { path: 'drivers', label: 'Drivers' },

@@ -11,6 +11,7 @@ import { serviceLinks } from '../ui/objects.js';
 import { ago, badge, card, code, empty, facts, heading, muted, padded, problem } from '../ui/parts.js';
 import { loadRisks, riskCallout } from '../ui/problems.js';
 import { table } from '../ui/table.js';
+import { drillBadge } from '../ui/volumes.js';
 
 /**
  * Returns a function that reads the repository, its jobs and its catalog of backups.
@@ -130,13 +131,6 @@ const drillButton = () => changeButton({
   send: (options) => write('POST', 'backup/drill', { ...options, body: {} }),
 });
 
-const OUTCOMES = {
-  passed: () => badge('passed', 'good'),
-  started: () => badge('started, data not checked', 'info'),
-  failed: () => badge('failed', 'bad'),
-  untested: () => badge('not tested', 'warn'),
-};
-
 const drillTable = ({ drills = {} }) => table({
   label: 'Drills',
   rows: Object.values(drills),
@@ -144,7 +138,7 @@ const drillTable = ({ drills = {} }) => table({
   none: 'No drill has tested a backup yet.',
   columns: [
     ['Service', (row) => serviceLinks([row.service], 'data')],
-    ['Outcome', (row) => OUTCOMES[row.outcome]?.()],
+    ['Outcome', drillBadge],
     ['Details', ({ failure, notes = [] }) => [failure?.message, notes.map((note) => h('p', note))], 'wide'],
     ['Age of data', (row) => row.data_age && period(row.data_age), 'number'],
     ['Served after', (row) => row.served_after && period(row.served_after), 'number'],

@@ -5,8 +5,9 @@ import { h } from '../lib/dom.js';
 import { bytes, count, NONE, number } from '../lib/format.js';
 import { canCheckCluster, canOperate } from '../lib/session.js';
 import { SECOND } from '../lib/time.js';
+import { causesFirst } from '../model/attention.js';
 import { changeButton, plannedButton } from '../ui/dialog.js';
-import { nodeState } from '../ui/objects.js';
+import { nodeLink, nodeState } from '../ui/objects.js';
 import { ago, badge, card, code, figures, heading, link, meter, padded, problem } from '../ui/parts.js';
 import { riskCallout } from '../ui/problems.js';
 import { table } from '../ui/table.js';
@@ -23,7 +24,7 @@ export function nodesView() {
 
 const render = ([rows, cluster, usage, losses]) => [
   heading('Nodes', { about: 'Every node has the whole state. The voters elect the leader.' }),
-  cluster?.risks?.filter((risk) => !risk.service).map(riskCallout),
+  causesFirst(cluster?.risks ?? []).filter((risk) => !risk.service).map(riskCallout),
   cluster && figures(
     ['Leader', cluster.leader || 'none', `term ${cluster.term}`],
     ['Voters', cluster.voters, `quorum ${cluster.quorum}`],
@@ -33,7 +34,7 @@ const render = ([rows, cluster, usage, losses]) => [
     rows,
     key: (row) => row.name,
     columns: [
-      ['Node', (row) => h('b', row.name)],
+      ['Node', (row) => nodeLink(row.name)],
       ['State', (row) => badge(nodeState(row))],
       ['Role', (row) => (row.leader ? 'leader' : (row.member?.role ?? NONE))],
       ['Address', (row) => row.member?.address ?? NONE],
@@ -49,15 +50,18 @@ const render = ([rows, cluster, usage, losses]) => [
     rows: usage.items,
     columns: [
       ['Node', (row) => h('b', row.node)],
-      ['CPU', ({ cpu, cores }) => meter(cpu / cores, `${number(cpu)} of ${count(cores, 'core')} busy`)],
-      ['Memory', ({ memory, memory_available: free }) => spaceUsed(free, memory)],
-      ['Disks', (row) => row.disks?.map(({ path, free, size }) => spaceUsed(free, size, ' in ', code(path))), 'wide'],
+      ['CPU', cpuMeter],
+      ['Memory', memoryMeter],
+      ['Disks', diskMeters, 'wide'],
     ],
   })),
   losses && card('If a node is lost', lossTable(losses), code('instar cluster check')),
 ];
 
 const spaceUsed = (free, size, ...more) => meter(1 - free / size, `${bytes(size - free)} of ${bytes(size)} used`, more);
+export const cpuMeter = ({ cpu, cores }) => meter(cpu / cores, `${number(cpu)} of ${count(cores, 'core')} busy`);
+export const memoryMeter = ({ memory, memory_available: free }) => spaceUsed(free, memory);
+export const diskMeters = ({ disks }) => disks?.map(({ path, free, size }) => spaceUsed(free, size, ' in ', code(path)));
 
 function lossTable({ risks, error }) {
   if (error) return padded(problem(error));
@@ -72,11 +76,11 @@ function lossTable({ risks, error }) {
   });
 }
 
-function targetLink({ kind, driver, name, healthy }) {
+export function targetLink({ kind, driver, name, healthy }) {
   return link(`#/drivers/${kind}/${driver}`, `${driver}/${name}`, !healthy && [' ', badge('unhealthy')]);
 }
 
-function drainButton({ name, member }) {
+export function drainButton({ name, member }) {
   const send = (options) => write(member.drain ? 'DELETE' : 'POST', `nodes/${name}/drain`, options);
   if (member.drain) return changeButton({ label: 'End drain', title: `End the drain of ${name}`, effect: 'The node gets new instances again.', send });
   const line = ({ service, instances, pinned }) =>

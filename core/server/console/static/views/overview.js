@@ -7,12 +7,11 @@ import { DAY, HOUR, MINUTE, now } from '../lib/time.js';
 import { findConcerns } from '../model/attention.js';
 import { isRollingOut, rolloutID } from '../model/rollout.js';
 import { filterBox, filtered, select } from '../ui/form.js';
-import { icon } from '../ui/icons.js';
-import { nodeState, serviceBadge, serviceLink, serviceState } from '../ui/objects.js';
-import { badge, button, callout, card, code, figures, heading, link, muted, spoken, toneOf } from '../ui/parts.js';
-import { riskDetails } from '../ui/problems.js';
+import { nodeLink, nodeState, serviceBadge, serviceLink, serviceState } from '../ui/objects.js';
+import { badge, button, callout, card, code, figures, heading, link, muted } from '../ui/parts.js';
 import { bands } from '../ui/revisions.js';
 import { table } from '../ui/table.js';
+import { concernList } from './concerns.js';
 
 const PERIODS = { hour: HOUR, day: DAY, week: 7 * DAY, month: 30 * DAY };
 const PERIOD_LABELS = { hour: 'Last hour', day: 'Last day', week: 'Last week', month: 'Last month' };
@@ -73,15 +72,7 @@ function joinServices(status, rollouts, measured, vulnerable) {
 function attention(page, concerns) {
   if (concerns.length === 0) return callout('good', 'Nothing needs your attention.');
   const shown = page.query.concerns ? concerns : concerns.slice(0, FIRST_CONCERNS);
-  function item(concern) {
-    const { severity, message, href } = concern;
-    const tone = toneOf(severity);
-    return h('li', { key: message },
-      h('span.symbol', { class: tone }, icon(tone ?? 'info'), spoken(severity)),
-      h('div', h('p', h('strong', message)), riskDetails(concern, 3)),
-      href && h('a.button', { href, class: severity === 'decision' && 'primary' }, severity === 'decision' ? 'Review' : 'Open', spoken(`: ${message}`)));
-  }
-  return card('Needs attention', h('ul.concerns', shown.map(item)),
+  return card('Needs attention', concernList(shown),
     shown.length < concerns.length && button(`Show all ${concerns.length}`, () => page.setQuery({ concerns: 'all' })));
 }
 
@@ -138,6 +129,6 @@ function addressTile({ address, holders, unreachable }) {
 function nodeTile(node) {
   const role = node.leader ? 'leader' : node.member?.role;
   return h('li', { key: node.name },
-    h('div', h('b', node.name), h('p.muted', role && `${role} · `, count(node.instances, 'instance'))),
+    h('div', h('b', nodeLink(node.name)), h('p.muted', role && `${role} · `, count(node.instances, 'instance'))),
     badge(nodeState(node)));
 }

@@ -3,15 +3,17 @@
 import { attempt, get, write } from '../lib/api.js';
 import { h } from '../lib/dom.js';
 import { canAudit, canDeploy, canReadLogs } from '../lib/session.js';
+import { causesFirst } from '../model/attention.js';
 import { failureSentence, hasFailed, isRollingOut, waitingSentence } from '../model/rollout.js';
 import { changeButton } from '../ui/dialog.js';
 import { input } from '../ui/form.js';
 import { rolloutLink, serviceBadge } from '../ui/objects.js';
 import { callout, heading, link, problem } from '../ui/parts.js';
-import { riskCallout } from '../ui/problems.js';
+import { riskCalloutWith } from '../ui/problems.js';
 import { dataTab } from './service/data.js';
 import { declarationTab } from './service/declaration.js';
 import { logsTab } from './service/logs.js';
+import { remedyButton } from './service/recovery.js';
 import { summaryTab } from './service/summary.js';
 import { tasksTab } from './service/tasks.js';
 import { vulnerabilitiesTab } from './vulnerabilities.js';
@@ -42,7 +44,8 @@ export function serviceView(page, service, tabName = '') {
   const load = () => Promise.all([get(`services/${service}`), get('problems', { service }), attempt(tab.load())]);
   const render = ([view, risks, data]) => [
     heading(service, { parent: link('#/', 'Overview'), state: serviceBadge(view), actions: actions(view) }),
-    risks.items.filter(({ code }) => !/^(rollout_|policy_violated)/.test(code)).map(riskCallout), // those are below
+    causesFirst(risks.items).filter(({ code }) => !/^(rollout_|policy_violated)/.test(code)) // those are below
+      .map((risk) => riskCalloutWith(risk, remedyButton(risk))),
     view.rollout && rolloutCallout(view),
     view.violations?.map(({ policy, message }) => callout('warn', `Violates the policy ${policy}`, h('p', message))),
     h('div.tabs', { role: 'navigation', 'aria-label': 'Parts of the service' }, TABS.map(tabLink)),

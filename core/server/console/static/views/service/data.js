@@ -5,9 +5,11 @@ import { h } from '../../lib/dom.js';
 import { bytes, dateTime, NONE, period } from '../../lib/format.js';
 import { canAudit, canDeploy, canOperate, canReadAll } from '../../lib/session.js';
 import { newestFirst } from '../../lib/time.js';
-import { serviceLinks } from '../../ui/objects.js';
-import { ago, badge, callout, card, empty, link, muted } from '../../ui/parts.js';
+import { volumeID } from '../../model/data.js';
+import { nodeLink, serviceLinks } from '../../ui/objects.js';
+import { ago, badge, callout, card, empty, link } from '../../ui/parts.js';
 import { table } from '../../ui/table.js';
+import { backupCell, copiesCell } from '../../ui/volumes.js';
 import { backupReader, backupTable, jobTable } from '../backups.js';
 import * as actions from './data-actions.js';
 
@@ -33,7 +35,7 @@ export function dataTab(page, service) {
       move && moveCallout(move),
       differed && differenceCallout(differed),
       restore && progressCallout(`The restore of ${restore.snapshot}`, restore),
-      card('Volumes', volumeTable(volumes, repository),
+      card('Volumes', volumeTable(volumes),
         canOperate() && own.some(({ copies }) => copies)
           && [actions.verifyButton(service), actions.failoverButton(service)]),
       card('Snapshots', snapshotTable(service, snapshots),
@@ -54,6 +56,11 @@ function progressCallout(what, { state, ended, failure }, ...details) {
 
 function moveCallout(move) {
   const what = `${move.failover ? 'failover' : 'move'} from ${move.from}${move.to && ` to ${move.to}`}`;
+  if (move.failover && move.state === 'moved') {
+    const { loss = '0s', taken } = move.failover;
+    return callout('info', [`The ${what} succeeded `, ago(move.ended)],
+      h('p', `It lost up to ${period(loss)} of writes: those after ${dateTime(taken)}.`));
+  }
   return progressCallout(`The ${what}`, move,
     move.awaits && h('p', move.awaits), canOperate() && actions.withdrawButton(move, what));
 }
@@ -66,38 +73,20 @@ function differenceCallout({ node, ended, differences, examples, set_aside: asid
     aside && h('p', `Either side may have been damaged. The copy's files are on ${node} in ${aside}.`));
 }
 
-/** When a VolumeReplicaView was last compared with its volumes. */
-function verifiedLine({ verified, comparison, comparing, requested }) {
-  return h('p.muted', verified ? ['last verified ', ago(verified)] : 'never verified',
-    comparison?.changing && ` · files that kept changing: ${comparison.changing}`,
-    comparison?.failure && ` · the last comparison failed: ${comparison.failure}`,
-    (comparing || requested) && ' · a comparison runs');
-}
-
-function copyLine(copy) {
-  const { node, state, age, trouble } = copy;
-  return [
-    h('p', `${node} `, badge(state), ' ', age && muted(`${period(age)} old`), trouble && ` · ${trouble}`),
-    verifiedLine(copy),
-  ];
-}
-
-function volumeTable(rows, repository) {
-  const idOf = ({ volume }) => `${volume.service}/${volume.name}`;
-  const saved = (row) => repository?.saved?.[idOf(row)];
+function volumeTable(rows) {
   const users = ({ volume, shared_with: others = [] }) => serviceLinks([volume.service, ...others]);
   const settings = ({ failover, max_loss: loss }) => h('p.muted', `failover ${failover} · max_loss ${period(loss)}`);
   return table({
     label: 'Volumes',
     rows,
-    key: idOf,
+    key: volumeID,
     columns: [
-      ['Volume', (row) => [h('b', idOf(row)), row.trouble && h('p', row.trouble)]],
-      ['Node', ({ volume }) => volume.node],
+      ['Volume', (row) => [h('b', volumeID(row)), row.trouble && h('p', row.trouble)]],
+      ['Node', ({ volume }) => nodeLink(volume.node)],
       rows.some((row) => row.shared_with) && ['Used by', users],
-      ['Copies', (row) => [row.copies?.map(copyLine) ?? 'none', row.replication && settings(row.replication)], 'wide'],
+      ['Copies', (row) => [copiesCell(row), row.replication && settings(row.replication)], 'wide'],
       ['Last snapshot', (row) => ago(row.last_snapshot?.created)],
-      canReadAll() && ['Last backup', (row) => (saved(row) ? ago(saved(row)) : badge('never', 'warn')), 'number'],
+      ['Last backup', backupCell, 'number'],
     ],
   });
 }
