@@ -132,7 +132,7 @@ simulate: $(if $(AGAINST),,programs) ## a random operator: DURATION=10m, SEED=N 
 	@.ci/setup
 	@$(STATIC) -ldflags "-s -w" -o build/witness/ ./e2e/simulate/witness
 	@bin=$(if $(AGAINST),$$(GO=$(GO) e2e/simulate/against "$(AGAINST)"),build/bin) && \
-	  $(RUN) ./e2e/simulate/run -bin "$$bin" -duration $(DURATION) -seed $(SEED) -replay "$(REPLAY)" $(FLAGS)
+	  $(RUN) ./e2e/simulate/run -bin "$$bin" $(if $(AGAINST),,-source "$(CURDIR)") -duration $(DURATION) -seed $(SEED) -replay "$(REPLAY)" $(FLAGS)
 
 # Releases are signed if INSTAR_SIGNING_KEY names the file of an SSH key.
 UNSIGNED = $(if $(INSTAR_SIGNING_KEY),,--skip sign)

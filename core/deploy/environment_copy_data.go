@@ -148,7 +148,7 @@ func removeVolumesOfCopy(tx *state.Tx, is *core.Environment, now time.Time) {
 		original, hasPrefix := strings.CutPrefix(service, is.Name+"-")
 		restore, _ := state.VolumeRestores.Get(tx, service)
 		svc, exists := state.Services.Get(tx, service)
-		return hasPrefix && !created.Before(is.Created) &&
+		return hasPrefix && !created.Before(is.Created) && core.IsFuture(created, now) == core.IsFuture(is.Created, now) &&
 			(slices.Contains(is.AllServices(), service) || restore.FromService == original && (!exists || svc.Deleting))
 	}
 	for id, volume := range state.Volumes.All(tx) {

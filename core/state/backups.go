@@ -25,7 +25,9 @@ func LastBackup(r Reader, vol *core.Volume) time.Time {
 	if vol.Source != "" && !repository.Excludes(vol.ID()) {
 		saved = cmp.Or(repository.RestoredSources[vol.ID()], repository.Complete)
 	}
-	if saved.Before(vol.Created) && !vol.Restored { // it is that of an earlier volume with this name
+
+	isMisdated := vol.Removed == 0 && core.IsFuture(vol.Created, time.Now())
+	if saved.Before(vol.Created) && !vol.Restored && !isMisdated { // it is that of an earlier volume with this name
 		return time.Time{}
 	}
 	return saved
@@ -60,7 +62,8 @@ func LastDrill(r Reader, service string) (core.LastDrill, bool) {
 		return core.LastDrill{}, false
 	}
 
-	if first, _ := Revisions.Get(r, core.RevisionID(service, 1)); first.Created.After(last.At) {
+	first, _ := Revisions.Get(r, core.RevisionID(service, 1))
+	if first.Created.After(last.At) && !core.IsFuture(first.Created, time.Now()) {
 		return core.LastDrill{}, false // it is about an earlier service with this name
 	}
 	return last, true

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/instarhq/instar/e2e/clock"
 	"github.com/instarhq/instar/e2e/harness"
 	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/node"
@@ -16,17 +17,23 @@ import (
 // new operation.
 func TestHistoriesOfTheRandomOperator(t *testing.T) {
 	t.Parallel()
-	replayHistories(t, "simulate/testdata/*.txtar")
+	replayHistories(t, harness.Built.Bin, "simulate/testdata/*.txtar")
 }
 
 func TestBadDaysOfTheRandomOperator(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
 	need.Program(t, "restic")
-	replayHistories(t, "simulate/testdata/bad-days/*.txtar")
+
+	bin := harness.Built.Bin
+	if clock.Supported() {
+		bin = filepath.Join(t.TempDir(), "bin")
+		harness.FailOn(t, clock.Build(t.Context(), harness.Built.Repository, node.Variant{Bin: harness.Built.Bin, Out: bin}))
+	}
+	replayHistories(t, bin, "simulate/testdata/bad-days/*.txtar")
 }
 
-func replayHistories(t *testing.T, pattern string) {
+func replayHistories(t *testing.T, bin, pattern string) {
 	need.Root(t)
 	witness := t.TempDir()
 	harness.FailOn(t,
@@ -40,7 +47,7 @@ func replayHistories(t *testing.T, pattern string) {
 			t.Parallel()
 			history, err := simulate.Load(file)
 			harness.FailOn(t, err)
-			config := simulate.Config{Bin: harness.Built.Bin, Witness: witness, CommandLimit: harness.Patience, Out: t.Output()}
+			config := simulate.Config{Bin: bin, Witness: witness, CommandLimit: harness.Patience, Out: t.Output()}
 			outcome, err := simulate.Play(t.Context(), config, history)
 
 			mustFail := func(s simulate.Step) bool { return s.MustFail }

@@ -15,7 +15,7 @@ var (
 		"backup create > $b#", "backup create &; sleep MOMENT",
 		"backup restore shop-db -yes", "backup restore shop-db -yes &; sleep MOMENT",
 		"apply -yes FILE", "apply -yes -detach WIDER; sleep MOMENT", "apply -yes WIDER; backup create > $b#; apply -yes FILE",
-		"node drain HOME -wait",
+		"node drain HOME -wait", "volume accept-loss shop-db -yes",
 	}
 	// pasts come before all that.
 	pasts = []string{

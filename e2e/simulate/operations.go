@@ -151,6 +151,7 @@ var operations = []operation{
 
 	// Only bad days have these.
 	{name: "cluster remove", uses: "remove-member"},
+	{name: "volume accept-loss", uses: "accept-volume-loss"},
 	{name: "lose", cause: (*world).lose, isLoss: true},
 	{name: "wipe", cause: (*world).wipe, isLoss: true},
 	{name: "fill", cause: (*world).fill},

@@ -3,6 +3,7 @@ package simulate
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/instarhq/instar/core"
 )
@@ -15,6 +16,12 @@ func (p *player) judgePast(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// lacksVolumeCommand reports whether a step needs a command of level 12, and the programs are older.
+func (w *world) lacksVolumeCommand(ctx context.Context, s Step) bool {
+	isNew := s.has("volume") && (s.has("verify") || s.has("accept-loss"))
+	return isNew && !strings.Contains(w.instar(ctx, 0, parseStep("volume -help"), patience).stdout, s.Words[1])
 }
 
 // demand types commands that must succeed.

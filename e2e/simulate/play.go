@@ -102,7 +102,7 @@ func (p *player) step(ctx context.Context, s Step) error {
 	typed, isPossible := p.expand(ctx, s)
 	var err error
 	switch {
-	case !isPossible, o.isNewest && !p.hasDrills(ctx):
+	case !isPossible, o.isNewest && !p.hasDrills(ctx), p.lacksVolumeCommand(ctx, s):
 		p.say(s, "skipped")
 		return nil
 	case o.cause != nil:
@@ -141,6 +141,9 @@ func (p *player) routine(ctx context.Context, name, argument string) error {
 	case "lose-site":
 		return p.loseSite(ctx, argument)
 	case "damage-copy":
+		if p.lacksVolumeCommand(ctx, parseStep("volume "+argument)) {
+			return nil
+		}
 		return p.damageCopy(ctx, argument)
 	case "await-copy":
 		return p.awaitCopy(ctx)
@@ -223,7 +226,7 @@ func (p *player) lookAround(ctx context.Context, at int, typed Step) {
 	switch operationOf(typed).name {
 	case "backup restore", "backup restore -all", "volume restore":
 		p.noteSaved(ctx)
-	case "backup create", "volume snapshot", "snapshot restore":
+	case "backup create", "volume snapshot", "snapshot restore", "volume accept-loss":
 		p.readFailovers(ctx, at)
 	case "backup remove", "volume snapshot remove":
 		p.custody.named = union(p.custody.named, typed.Words...)

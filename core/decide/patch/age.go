@@ -54,7 +54,7 @@ func TooOld(a *Aging, now time.Time) (ids []string, next time.Time) {
 			replaced++
 			continue
 		}
-		if end := endOf(inst, a.Spec.MaxAge.Std()); end.After(now) {
+		if end := endOf(inst, a.Spec.MaxAge.Std()); end.After(now) && !core.IsFuture(inst.Created, now) {
 			next = earlier(next, end)
 		} else {
 			due = append(due, *inst)

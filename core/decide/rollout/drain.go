@@ -109,6 +109,11 @@ func (p *planner) destroyDrained() {
 			p.destroy(i, "")
 			continue
 		}
+		if _, isChanged := p.changed[i]; !isChanged && core.IsFuture(inst.Drain, p.now) { // a clock was ahead
+			corrected := inst.Instance
+			corrected.Drain = p.now
+			p.changed[i] = corrected
+		}
 		draining, waiting = draining+1, inst.ID+": "+why
 	}
 	if draining > 0 && p.currentRollout() == nil {

@@ -104,7 +104,9 @@ func (s *step) isDisturbed(v *core.VolumeSnapshot) bool {
 	running := false
 	for id, inst := range state.Instances.By(s.tx, state.ByService, s.service) {
 		status, _ := state.InstanceStatuses.Get(s.tx, id)
-		if !inst.Waits && inst.Begun().After(v.Taken) {
+		// Its date alone may be that of a wrong clock.
+		hasChanged := state.Instances.Seq(s.tx, id) > state.VolumeSnapshots.Seq(s.tx, v.ID())
+		if hasChanged && !inst.Waits && inst.Begun().After(v.Taken) {
 			return true
 		}
 		running = running || !inst.Waits && status.Phase == core.InstanceRunning

@@ -89,7 +89,7 @@ func (h *health) failureRisks(v *state.View, now time.Time) []core.Risk {
 // mayFailAgain reports whether healthy instances are too young to show that a series of failures has ended. They must
 // last a minute, and twice as long as the failures were apart.
 func mayFailAgain(b *core.Backoff, now time.Time) bool {
-	if b.Failures < 2 {
+	if b.Failures < 2 || core.IsFuture(b.Until, now.Add(core.BackoffMemory)) { // or a clock was ahead
 		return false
 	}
 	apart := b.Until.Sub(cmp.Or(b.Since, b.Until)) / time.Duration(b.Failures-1)
