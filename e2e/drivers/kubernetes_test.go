@@ -106,7 +106,7 @@ func kubernetesStart(t *testing.T) *kubernetesHost {
 	k.env = append(os.Environ(), "HOME="+dir, "KUBECONFIG=",
 		"PATH="+k.bin+":"+strings.TrimSpace(string(programs))+":"+os.Getenv("PATH"))
 
-	k.Lab, err = lab.New(t.Context(), 1)
+	k.Lab, err = lab.New(t.Context(), 2) // the second is for an instard outside the cluster
 	harness.FailOn(t, err)
 	t.Cleanup(func() { harness.FailOn(t, k.Close()) })
 	cmd := k.command("plugins/kubernetes/testdata/cluster", dir)

@@ -28,6 +28,7 @@ import (
 type sharedBackend struct {
 	*lab.Lab
 	bin      string
+	host     int    // of standalone nodes; 0: that of the backend
 	id       string // of the compute target
 	targets  string // blocks of a node's configuration
 	workload string // blocks of a service
@@ -59,7 +60,7 @@ func newSharedBackend(t *testing.T, driver string) *sharedBackend {
 }
 
 func (b *sharedBackend) command(words ...string) *exec.Cmd {
-	words = b.Wrap(1, words)
+	words = b.Wrap(max(b.host, 1), words)
 	return exec.Command(words[0], words[1:]...)
 }
 
@@ -95,9 +96,11 @@ func startStandIn(t *testing.T) (b *sharedBackend, endpoint string) {
 	return b, endpoint
 }
 
+const motoEndpoint = "http://127.0.0.1:5005"
+
 // startMoto starts another implementation of EC2's API. It boots nothing.
 func startMoto(t *testing.T) *sharedBackend {
-	const endpoint = "http://127.0.0.1:5005"
+	const endpoint = motoEndpoint
 	b := newEC2Backend(t)
 	python := filepath.Join(filepath.Dir(harness.DevelopmentTool(t, "moto_server")), "python")
 	cmd := b.command("env", "AWS_EC2_METADATA_DISABLED=true", python, "-m", "moto.server", "-H", "127.0.0.1", "-p", "5005")
@@ -204,8 +207,9 @@ func startOpenTofu(t *testing.T, sharesStates bool) *sharedBackend {
 	return b
 }
 
-func startKubelet(t *testing.T) *sharedBackend {
-	k := kubernetesStart(t)
+func startKubelet(t *testing.T) *sharedBackend { return kubernetesStart(t).newBackend(t) }
+
+func (k *kubernetesHost) newBackend(t *testing.T) *sharedBackend {
 	k.run(t, "plugins/kubernetes/testdata/push", "shop:1", harness.Built.Shop, `["/shop"]`)
 	return &sharedBackend{
 		Lab: k.Lab, bin: k.bin, id: "compute/kubernetes/main",

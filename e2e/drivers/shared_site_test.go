@@ -75,7 +75,7 @@ func (b *sharedBackend) startMachine(t *testing.T, name, targets string) *site {
 	var err error
 	s.Node, err = node.Start(t.Context(), node.Options{
 		Bin: b.bin, DataDir: data, Config: data + ".hcl",
-		Wrap: func(command []string) []string { return b.Wrap(1, command) },
+		Wrap: func(command []string) []string { return b.Wrap(max(b.host, 1), command) },
 	})
 	s.endWithTest(s.Node)
 	harness.FailOn(t, err)

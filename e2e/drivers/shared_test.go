@@ -50,6 +50,12 @@ func (b *sharedBackend) playStory(t *testing.T) {
 	s.Must("service", "scale", "steady", "2")
 	saved := s.agrees("scaling", 4, 0)
 
+	// A shared balancer forwards without the holder of its lease. A proxy is only on the last node.
+	_, findings := s.Instar("cluster", "check")
+	if strings.Contains(b.route, "driver") && strings.Contains(findings, "no other node carries") {
+		t.Errorf("cluster check:\n%s", findings)
+	}
+
 	first := s.holder()
 	s.Must("node", "drain", first)
 	second := s.holder(first)
@@ -69,6 +75,11 @@ func (b *sharedBackend) playStory(t *testing.T) {
 
 	trial := b.startMachine(t, "trial", b.targets)
 	trial.restore(repository, password)
+	steady, err := trial.Node.API.Service(t.Context(), "steady", 0)
+	if err != nil || steady.Healthy != 0 {
+		t.Errorf("%d instances at a paused target count as healthy: %v", steady.Healthy, err)
+	}
+	t.Log(trial.Must("status"))
 	trial.Must("service", "delete", "-yes", "steady")
 	for _, id := range live {
 		trial.AwaitOutput(id, "instance", "list")
@@ -227,5 +238,12 @@ func TestUncontrolledProxy(t *testing.T) {
 	s.awaitVersion("v-two")
 	if out := s.Must("target", "list"); strings.Contains(out, "given up") {
 		t.Errorf("the repaired target is still given up:\n%s", out)
+	}
+
+	// A teardown ends what a refused block has left, and passes over one that has never worked.
+	s.reconfigure(s.Node, localProxy, mistake+strings.Replace(mistake, "local", "never", 1))
+	b.tearDown(t, s.Node)
+	if _, err := b.client().Get("http://" + b.address()); err == nil {
+		t.Error("the proxy answers after the teardown")
 	}
 }
