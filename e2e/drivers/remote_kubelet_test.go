@@ -162,7 +162,7 @@ func (k *outsider) refuse(s *site) {
     %s
   }
 }`, harness.Built.Shop, strings.Replace(s.backend.route, "web.", "local.", 1)))
-	s.WantExit(0, "cannot reach instances on 127.0.0.1", "plan", local)
+	s.WantExit(2, "cannot reach instances on 127.0.0.1", "plan", local)
 	s.WantExit(1, "cannot reach instances at 127.0.0.1", "apply", "-yes", "-timeout", "1m", local)
 	s.Must("service", "delete", "-yes", "local")
 }

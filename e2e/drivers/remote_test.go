@@ -59,11 +59,11 @@ func TestRemoteStandIn(t *testing.T) {
 	plain := b.service("steady", "v-one")
 	s.SetSecretValue("db", "a-password", "steady")
 	s.Refuses("set bucket", "plan", s.file(strings.Replace(plain, `"v-one"`, "secret.db", 1)))
-	disk := strings.NewReplacer("instance_types", "volumes = { \"/data\" = \"vol-0123456789abcdef0\" }\ninstance_types")
+	disk := strings.NewReplacer("instance_types", "volumes = { \"/data\" = \"vol-00000001\" }\ninstance_types")
 	recreated := strings.Replace(disk.Replace(plain), `keep_previous = "0s"`, `strategy = "recreate"`, 1)
 	s.Refuses("only one machine", "plan", s.file(disk.Replace(plain)))
 	s.Refuses("only one machine", "plan", s.file(with(recreated, "count = 2")))
-	s.Must("plan", s.file(recreated))
+	s.WantExit(2, "recreate", "plan", s.file(recreated))
 
 	s.ApplyDeclarations(with(plain, "count = 3\nresources { memory = \"512MiB\" }"))
 	before := s.agrees("the apply", 3, 0)
@@ -133,7 +133,7 @@ func TestRemoteOpenTofu(t *testing.T) {
 
 	plain := b.service("steady", "v-one")
 	s.Refuses("cannot measure", "plan", s.file(with(plain, scaledBy("cpu"))))
-	s.WantExit(0, "reads data.terraform_remote_state.net again", "plan", s.file(plain))
+	s.WantExit(2, "reads data.terraform_remote_state.net again", "plan", s.file(plain))
 	s.ApplyDeclarations(plain)
 	before := s.agrees("the apply", 1, 0)
 	s.WantExit(0, `"north"`, "instance", "list", "-o", "json")

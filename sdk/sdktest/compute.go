@@ -77,7 +77,7 @@ func ComputeChecks(open func(T) ComputeFixture) []Check {
 		computeArtifacts, computeKeep, computeContent, computeEvidence, computeVersions, computeCreate, computeFailed,
 		computeInterrupted, computeDestroy, computeRead,
 		computeAdopt, computeStreams, computeLogs, computeValues, computeCommand, computeTerminal, computeLimits,
-		computeHosts, computeProject, computeBackend, computeMachine, computeShared,
+		computeHosts, computeProject, computeRemote, computeBackend, computeMachine, computeShared,
 	} {
 		for _, c := range group {
 			checks = append(checks, Check{c.name, c.promise, func(t T) {

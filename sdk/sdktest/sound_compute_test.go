@@ -64,6 +64,7 @@ func (d *soundCompute) Describe(context.Context) (sdk.Description, error) {
 			sdk.CapCommand, sdk.CapHealthCommand, sdk.CapExpandMounts, sdk.CapTerminal, sdk.CapSecrets, sdk.CapVolumes,
 			sdk.CapUploads, sdk.CapProcesses, sdk.CapContainers, sdk.CapSandbox,
 			sdk.CapHosts, sdk.CapProjects, sdk.CapImages, sdk.CapFindVolumes, sdk.CapExec,
+			sdk.CapObstacles, sdk.CapReadiness,
 		}, Target: targetSchema, Workload: instanceSchema,
 	}), nil
 }
@@ -166,6 +167,7 @@ func (d *soundCompute) read(t thing) sdk.Instance {
 		i.Fingerprint = fmt.Sprint(t.env)
 	}
 	d.joinProject(&i, t.spec)
+	d.addReadiness(&i, t.spec)
 	i.Drift = &sdk.Drift{}
 	if t.hand > 0 || d.is("has drifted from the beginning") {
 		i.Drift.Changes = []string{"it was changed by hand"}

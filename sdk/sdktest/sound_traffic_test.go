@@ -65,9 +65,11 @@ func (d *soundTraffic) Describe(context.Context) (sdk.Description, error) {
 	}
 	desc := sdk.Description{
 		Name: "sound", Version: "1.0.0", Kind: sdk.KindTraffic, Scope: sdk.ScopeNode,
-		Doc:          "A driver that keeps its contract.",
-		Capabilities: []sdk.Capability{sdk.CapHTTP, sdk.CapTCP, sdk.CapHold, sdk.CapLatencies, sdk.CapSticky},
-		Target:       targetSchema, Workload: routeSchema,
+		Doc: "A driver that keeps its contract.",
+		Capabilities: []sdk.Capability{
+			sdk.CapHTTP, sdk.CapTCP, sdk.CapHold, sdk.CapLatencies, sdk.CapSticky, sdk.CapRouteCheck,
+		},
+		Target: targetSchema, Workload: routeSchema,
 	}
 	return d.lab.spoil(desc), nil
 }

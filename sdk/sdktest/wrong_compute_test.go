@@ -9,6 +9,8 @@ import (
 
 // wrongCompute are compute drivers with one fault each, and the check that must find it.
 var wrongCompute = []wrong{
+	{"counts the predecessor as an obstacle", "obstacle/none"},
+	{"calls a running instance ready", "readiness/failing"},
 	// I4
 	{"creates twice", "create/same-id-once"},
 	{"creates twice", "create/cancelled-inside"},

@@ -9,6 +9,7 @@ import (
 
 // wrongTraffic are traffic drivers with one fault each, and the check that must find it.
 var wrongTraffic = []wrong{
+	{"applies a route to check it", "route-check/harmless"},
 	// I7
 	{"accepts an older generation", "apply/older-generation"},
 	{"ignores an older generation", "apply/older-generation"},

@@ -108,6 +108,15 @@ func (x *Exchange) checkRouteHere(ctx context.Context, route core.RouteSpec) err
 	return driverhost.Error(checker.CheckRoute(ctx, checked))
 }
 
+// FindObstacle implements sdk.ObstacleFinder, which the embedded interface hides.
+func (f *fetcher) FindObstacle(ctx context.Context, spec sdk.InstanceSpec) (string, error) {
+	finder, ok := f.Compute.(sdk.ObstacleFinder)
+	if !ok {
+		return "", sdk.Unsupported("driver %s does not look for obstacles", f.driver)
+	}
+	return finder.FindObstacle(ctx, spec)
+}
+
 // checkNames refuses names if they cannot work on this node.
 func (x *Exchange) checkNames(ctx context.Context, spec *core.Spec) error {
 	if len(spec.Names) == 0 {

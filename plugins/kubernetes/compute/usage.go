@@ -144,8 +144,9 @@ type accessReview struct {
 
 // lacksUsage reports whether it is certain that Pods cannot be measured.
 func (t *target) lacksUsage(ctx context.Context) bool {
-	api, err := kube.At[metav1.TypeMeta](t.client, "/apis/metrics.k8s.io").Get(ctx, "v1beta1")
-	if err != nil || api != nil {
+	apis, err := kube.At[metav1.APIGroupList](t.client, "/").Get(ctx, "apis")
+	isMetrics := func(g metav1.APIGroup) bool { return g.Name == "metrics.k8s.io" }
+	if err != nil || apis == nil || slices.ContainsFunc(apis.Groups, isMetrics) {
 		return false
 	}
 

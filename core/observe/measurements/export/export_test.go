@@ -258,3 +258,18 @@ func crowdedPage() string {
 	}
 	return text.String()
 }
+
+func TestPausedTargetGetsNoSamples(t *testing.T) {
+	for paused, want := range map[bool]int{false: 1, true: 0} {
+		st := newState(t, func(tx *state.Tx) {
+			putNode(tx, "n1", true, "write")
+			lease := core.Lease{Format: 1, Kind: "metrics", Driver: "db", Target: "local", Paused: paused}
+			state.Leases.Put(tx, lease.ID(), lease)
+		})
+
+		e := New(Config{Node: "n1", State: st, Drivers: drivers{&database{}}})
+		if got := len(e.writers()); got != want {
+			t.Errorf("paused: %t; %d targets get samples", paused, got)
+		}
+	}
+}
