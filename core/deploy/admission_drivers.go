@@ -6,6 +6,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/cluster/secrets"
+	"github.com/instarhq/instar/core/deploy/sensitive"
 	"github.com/instarhq/instar/core/deploy/support"
 	"github.com/instarhq/instar/core/internal/filters"
 	"github.com/instarhq/instar/core/state"
@@ -91,15 +92,12 @@ func checkConfigPorts(r state.Reader, p *proposal) error {
 // checkSecrets refuses revisions whose instances could not get their secrets.
 func checkSecrets(r state.Reader, p *proposal) error {
 	for s := range p.changes {
-		if len(s.spec.Secrets) == 0 || s.action == core.ActionScale {
+		if s.action == core.ActionScale {
 			continue
 		}
 		driver := s.spec.Compute.Driver
-		if len(s.spec.InstanceSecrets()) > 0 && !DriverCan(r, driver, sdk.CapSecrets) {
-			return core.Errorf(core.CodeUnsupported,
-				"service %q uses secrets, and its compute driver %s does not support them on every node", s.name, driver).
-				WithObject(core.KindService, s.name).
-				WithHint("`instar driver list` shows the drivers with the capability \"secrets\"")
+		if err := sensitive.Check(r, s.name, s.spec, DriverCan(r, driver, sdk.CapSecrets)); err != nil {
+			return err
 		}
 		for _, pin := range s.spec.Secrets {
 			if _, err := secrets.Pinned(r, s.name, pin); err != nil {

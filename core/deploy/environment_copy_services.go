@@ -9,6 +9,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/routeset"
+	"github.com/instarhq/instar/core/deploy/sensitive"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
 )
@@ -303,9 +304,7 @@ func (c *copier) secrets(service string, s *core.Spec) error {
 				return err
 			}
 			name = own.Name
-			for key, value := range s.Env {
-				s.Env[key] = strings.ReplaceAll(value, core.SecretPlaceholder(pin.Name), core.SecretPlaceholder(name))
-			}
+			sensitive.Rename(s, pin.Name, name)
 			for _, route := range s.Routes {
 				if route.Filters.UsersSecret() == pin.Name {
 					route.Filters.BasicAuth.Secret = name

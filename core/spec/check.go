@@ -22,11 +22,12 @@ type checker struct {
 	set     core.Set
 	digests map[string]core.Digest // of the configs, by name
 	faults  []fault
+	schemas Schemas // may be nil
 }
 
 // checkSet checks a normalised set, except for the configuration of drivers.
-func checkSet(set core.Set) []fault {
-	c := &checker{set: set, digests: make(map[string]core.Digest, len(set.Configs))}
+func checkSet(set core.Set, schemas Schemas) []fault {
+	c := &checker{set: set, schemas: schemas, digests: make(map[string]core.Digest, len(set.Configs))}
 	if len(set.Services)+len(set.Configs)+len(set.Secrets) > maxBlocks {
 		c.add("Too many objects", fmt.Sprintf("A set has at most %d services and configs, with its secrets.", maxBlocks))
 		return c.faults

@@ -34,6 +34,17 @@ func (s *serviceDecoder) driverBody(
 	body hcl.Body, kind core.DriverKind, name string, label hcl.Range, holders *placeholders, at []string,
 ) []byte {
 	r := s.reader(holders, func(name string) bool { return slices.Contains(core.ExpandedAttributes, name) })
+	if holders != nil {
+		eval := r.eval
+		r.eval = func(attribute string, expr hcl.Expression) (cty.Value, hcl.Diagnostics) {
+			holders.secrets = nil
+			if takesSecrets(s.schemas, name, attribute) {
+				holders.secrets = namesIn(s.scope.references(expr), rootSecret)
+			}
+			return eval(attribute, expr)
+		}
+	}
+
 	if attributes, _ := body.JustAttributes(); attributes != nil {
 		for attr := range attributes {
 			s.places.put(attributes[attr].Expr.Range(), below(at, attr)...)
@@ -52,6 +63,21 @@ func (s *serviceDecoder) driverBody(
 	config, diags := decodeBody(body, driver.Workload, r)
 	s.add(diags)
 	return config
+}
+
+// computeDriver describes a driver. Without schemas, something is known only about some bundled ones.
+func computeDriver(schemas Schemas, name string) (driver core.Driver, isKnown bool) {
+	if schemas != nil {
+		driver, _ = schemas.Driver(core.DriverCompute, name)
+	}
+	driver.Kind, driver.Name = core.DriverCompute, name
+	return driver, schemas != nil || driver.Can(core.CapUploads)
+}
+
+// takesSecrets reports whether an attribute of a compute block is sensitive, or may be.
+func takesSecrets(schemas Schemas, name, attribute string) bool {
+	driver, isKnown := computeDriver(schemas, name)
+	return driver.WorkloadAttribute(attribute).Sensitive || !isKnown
 }
 
 // reader returns the reader for attributes. They may contain placeholders unless holders is nil.
@@ -114,6 +140,8 @@ func eachString(v any, do func(string)) {
 
 // placeholders checks the placeholders in a string that a driver will expand. $${ is a literal ${.
 func (s *serviceChecker) placeholders(text string, path ...string) {
+	isHidden := path[0] == "env" ||
+		path[0] == "compute" && takesSecrets(s.schemas, s.spec.Compute.Driver, path[len(path)-1])
 	for rest := text; ; {
 		before, after, found := strings.Cut(rest, "${")
 		if !found {
@@ -128,7 +156,7 @@ func (s *serviceChecker) placeholders(text string, path ...string) {
 		switch {
 		case isPort && !s.hasPort(port):
 			s.fault("Unknown port", s.unknownPort(port), path...)
-		case strings.HasPrefix(name, rootSecret+".") && path[0] != "env":
+		case strings.HasPrefix(name, rootSecret+".") && !isHidden:
 			s.fault("Secret in a visible place", `A secret can be used only in env, and as a file with mount "secret".`, path...)
 		case strings.HasPrefix(name, rootService+".") && serviceValuesIn("${"+name+"}") == nil:
 			s.fault("Unknown placeholder",

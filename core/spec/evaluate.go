@@ -235,7 +235,7 @@ func (e *evaluation) finish() {
 	e.set.Environments = normalEnvironments(e.set.Environments)
 	slices.SortFunc(e.set.Services, func(a, b core.Declared) int { return strings.Compare(a.Name, b.Name) })
 	slices.SortFunc(e.set.Configs, func(a, b core.Config) int { return strings.Compare(a.Name, b.Name) })
-	for _, f := range checkSet(e.set) {
+	for _, f := range checkSet(e.set, e.schemas) {
 		e.diags = append(e.diags, e.places.diagnostic(f))
 	}
 	e.warn()

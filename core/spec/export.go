@@ -144,6 +144,10 @@ func (x *exporter) driverConfig(kind core.DriverKind, name string, config []byte
 		if i >= 0 && isDefault(value, driver.Workload[i]) {
 			continue
 		}
+		if kind == core.DriverCompute && isOneSecret(value) {
+			x.set(key, hclValue(value, hclExpanded))
+			continue
+		}
 		if i < 0 || driver.Workload[i].Sensitive {
 			x.sensitive = append(x.sensitive, key)
 			if x.Redact {

@@ -183,7 +183,7 @@ func placeholdersOf(text string) (names []string) {
 // normaliseSecrets lists the secrets that the service uses. It keeps their pinned values.
 func normaliseSecrets(s *core.Spec) {
 	s.SecretMounts = slices.Clone(s.SecretMounts)
-	var names []string
+	names := secretsOf(string(s.Compute.Config))
 	for i := range s.SecretMounts {
 		s.SecretMounts[i].Path = cleanPath(s.SecretMounts[i].Path)
 		names = append(names, s.SecretMounts[i].Secret)
@@ -279,4 +279,11 @@ func (f *flattener) secretMounts(s *core.Spec) {
 		}
 		f.add("mount."+m.Path, text)
 	}
+}
+
+// isOneSecret reports whether a value is the placeholder of a secret, and nothing else.
+func isOneSecret(value any) bool {
+	text, _ := value.(string)
+	names := secretsOf(text)
+	return len(names) == 1 && text == core.SecretPlaceholder(names[0])
 }

@@ -12,7 +12,7 @@ import (
 // Validate checks a Set from the API: all limits that Evaluate checks, the digests of configs, and the configuration of
 // drivers. The set must be normalised; Admit does both. The error has CodeInvalid and names every fault.
 func Validate(set core.Set, schemas Schemas) error {
-	faults := checkSet(set)
+	faults := checkSet(set, schemas)
 	for i := range set.Services {
 		faults = append(faults, conformService(&set.Services[i], schemas, false)...)
 	}
@@ -22,7 +22,7 @@ func Validate(set core.Set, schemas Schemas) error {
 // Admit normalises and checks a Set from the API. The result has the defaults of the drivers.
 func Admit(set core.Set, schemas Schemas) (core.Set, error) {
 	out := NormaliseSet(set)
-	faults := checkSet(out)
+	faults := checkSet(out, schemas)
 	for i := range out.Services {
 		faults = append(faults, conformService(&out.Services[i], schemas, true)...)
 	}

@@ -205,7 +205,10 @@ func (s *serviceChecker) snapshotBy(v *core.VolumeSpec, at []string) {
 
 // canNestMounts reports whether files and volumes can be below a volume. A container engine mounts them there, so the
 // volume gets only an empty mount point.
-func (s *serviceChecker) canNestMounts() bool { return s.spec.Compute.Driver == "docker" }
+func (s *serviceChecker) canNestMounts() bool {
+	driver, isKnown := computeDriver(s.schemas, s.spec.Compute.Driver)
+	return driver.Can(core.CapContainers) || !isKnown
+}
 
 // notInVolume rejects a path that is a volume, or below one where that is not possible.
 func (s *serviceChecker) notInVolume(volumes map[string]bool, name, what string, at ...string) {

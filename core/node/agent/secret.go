@@ -31,11 +31,25 @@ func (w *worker) addSecrets(ctx context.Context, spec *sdk.InstanceSpec) error {
 	default:
 		return sdk.NotFound("its secrets cannot be read: %w", err)
 	}
-	spec.Secrets = values
+
+	spec.Config = withSecrets(spec.Config, values)
+	if revision.Spec.GivesSecrets() {
+		spec.Secrets = values
+	}
 	for _, m := range revision.Spec.SecretMounts {
 		spec.Mounts = append(spec.Mounts, sdk.Mount{Path: m.Path, Data: values[m.Secret], Mode: m.Mode, Secret: true})
 	}
 	return fillConfigs(spec, &revision.Spec)
+}
+
+// withSecrets puts secrets into the sensitive attributes of a compute block. No other attribute can name one.
+func withSecrets(config json.RawMessage, values map[string][]byte) json.RawMessage {
+	pairs := []string{"$${", "$${"} // the escape stays
+	for name, value := range values {
+		quoted, _ := json.Marshal(string(value)) // cannot fail for a string
+		pairs = append(pairs, core.SecretPlaceholder(name), string(quoted[1:len(quoted)-1]))
+	}
+	return json.RawMessage(strings.NewReplacer(pairs...).Replace(string(config)))
 }
 
 func (w *worker) secrets(ctx context.Context) (map[string][]byte, error) {
