@@ -12,6 +12,7 @@ import (
 
 	"github.com/instarhq/instar/cmd/internal/drilltext"
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/daemon"
 	"github.com/instarhq/instar/core/daemon/nodeconfig"
 	"github.com/instarhq/instar/core/daemon/sandboxed"
 	"github.com/instarhq/instar/core/feature/backup/drill"
@@ -38,6 +39,7 @@ func drillCommand() *cli.Command {
 			&cli.StringFlag{Name: "cluster-id", Usage: "the `ID` of the cluster, if the repository has several"},
 			&cli.DurationFlag{Name: "max-age", Usage: "also fail if the backup or its data is older; 0: no limit"},
 			&cli.StringFlag{Name: "dir", Value: "/var/lib/instar-drill", Usage: "put the sandbox below `DIR`"},
+			&cli.StringSliceFlag{Name: "plugin-dir", Usage: "accept and run all drivers in `DIR`, besides the bundled ones"},
 			&cli.StringFlag{Name: "memory", Usage: "limit the memory to `SIZE` (default: half of what is available)"},
 			&cli.Float64Flag{Name: "cpu", Usage: "limit the CPU to `N` cores", DefaultText: "nine tenths"},
 			&cli.StringFlag{Name: "timeout", Usage: "fail after `DURATION` (default: 2h)"},
@@ -62,6 +64,12 @@ func runDrill(c *cli.Context) error {
 	}
 	config := drillConfig(limits)
 	config.Hide = []string{packagedDataDir}
+
+	drivers, err := daemon.DescribeDrivers(c.Context, c.StringSlice("plugin-dir"))
+	if err != nil {
+		return err
+	}
+	config.Drivers = func() drill.Drivers { return drivers }
 
 	began := time.Now()
 	report := config.Run(c.Context, request)

@@ -39,6 +39,7 @@ func (d *Daemon) drills() drill.Config {
 	c := d.cfg.Drills
 	c.Dir = cmp.Or(c.Dir, d.dir.File("drills"))
 	c.Hide = []string{filepath.Join(d.cfg.DataDir, "volumes"), d.cfg.DataDir} // the first one may be a link
+	c.Drivers = func() drill.Drivers { return d.host.Drivers() }
 	return c
 }
 

@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/driverhost"
@@ -82,10 +85,14 @@ func missingDrivers(cfg Config, found []core.Driver, problems []driverhost.Probl
 	return errors.Join(errs...)
 }
 
-// AcceptedDrivers describes the drivers that a daemon with a configuration would launch.
-func AcceptedDrivers(ctx context.Context, cfg Config) ([]core.Driver, error) {
-	if err := cfg.complete(); err != nil {
-		return nil, err
+// DescribeDrivers launches the bundled drivers and all those in some directories, and returns their descriptions.
+func DescribeDrivers(ctx context.Context, dirs []string) ([]core.Driver, error) {
+	for _, dir := range dirs {
+		if _, err := os.ReadDir(dir); err != nil {
+			return nil, fmt.Errorf("directory of drivers: %w", err)
+		}
 	}
-	return validateTargets(ctx, cfg)
+	return validateTargets(ctx, Config{
+		PluginDirs: append(slices.Clone(dirs), ownDir()), AutoLock: true, Logger: hclog.NewNullLogger(),
+	})
 }

@@ -106,7 +106,7 @@ func (p *proposal) changed(r state.Reader, s *proposed, at time.Time) compliance
 	out.Service = policy.Service{Name: s.name, Declared: policy.State{
 		Revision: s.revision, Count: s.count, Spec: s.spec, Scale: s.scale, Sensitive: spec.Sensitive(schemas, s.spec),
 		Contents:   compliance.Contents(r, s.name, s.revision, s.spec, at),
-		Signatures: p.signatures.of(r, s.spec),
+		Signatures: p.signatures.of(r, s.spec), IsContainer: state.ComputeCan(r, s.spec.Compute.Driver, core.CapContainers),
 	}}
 	now, runs := compliance.RunningService(r, s.name, at)
 	if !runs {

@@ -279,14 +279,14 @@ func (c *sharing) warnOfSameNames(s *proposed) {
 // warnOfUsers warns of processes that may be unable to open the files in a shared volume.
 func (c *sharing) warnOfUsers(s *proposed) {
 	for _, v := range s.spec.Volumes {
-		if v.From != "" && haveOtherUsers(s.spec, c.specOf(v.From)) {
+		if v.From != "" && c.haveOtherUsers(s.spec, c.specOf(v.From)) {
 			c.p.warn(s.name, "it runs as another user than service %s, so each may be unable to use the other's files in "+
 				"volume %s: set the same user in both compute blocks", v.From, v.ID(s.name))
 		}
 		svc, _ := state.Services.Get(c.r, s.name)
 		active, _ := state.Revisions.Get(c.r, core.RevisionID(s.name, svc.Active))
 		if was, had := active.Spec.Volume(v.Name); had && isSameData(&was, &v) && was.IsExclusive() && v.IsManagedShared() &&
-			haveOtherUsers(s.spec, &active.Spec) {
+			c.haveOtherUsers(s.spec, &active.Spec) {
 			c.p.warn(s.name, "the files in volume %s keep their owner once it is shared, and new instances may run as "+
 				"another user: first apply the service with user in its compute block, then set shared", v.ID(s.name))
 		}
@@ -294,7 +294,7 @@ func (c *sharing) warnOfUsers(s *proposed) {
 }
 
 // haveOtherUsers reports whether two specs are processes without a common user.
-func haveOtherUsers(a, b *core.Spec) bool {
+func (c *sharing) haveOtherUsers(a, b *core.Spec) bool {
 	userOf := func(s *core.Spec) string {
 		var config struct {
 			User string `json:"user"`
@@ -302,5 +302,6 @@ func haveOtherUsers(a, b *core.Spec) bool {
 		_ = json.Unmarshal(s.Compute.Config, &config) // the driver checks its configuration
 		return config.User
 	}
-	return a.Compute.Driver == "process" && b.Compute.Driver == "process" && (userOf(a) == "" || userOf(a) != userOf(b))
+	isProcess := func(s *core.Spec) bool { return state.ComputeCan(c.r, s.Compute.Driver, core.CapProcesses) }
+	return isProcess(a) && isProcess(b) && (userOf(a) == "" || userOf(a) != userOf(b))
 }

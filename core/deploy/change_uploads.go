@@ -25,7 +25,7 @@ func pinUploads(ctx context.Context, a *attempt) error {
 		if err := state.CheckLevel(a.r, "an upload", core.LevelResilience); err != nil {
 			return err
 		}
-		if !d.Spec.Compute.TakesUploads() || a.engine.uploads == nil {
+		if !state.ComputeCan(a.r, d.Spec.Compute.Driver, core.CapUploads) || a.engine.uploads == nil {
 			return core.Errorf(core.CodeUnsupported, "service %q: driver %s takes no uploads", d.Name, d.Spec.Compute.Driver)
 		}
 		digest, signatures, err := a.engine.uploads.PinUpload(ctx, d)

@@ -52,6 +52,8 @@ type State struct {
 	SignedBy []string
 	// Sensitive reports which paths have values that are hidden from policies, as spec.Sensitive does. nil: none.
 	Sensitive func(path string) bool
+	// IsContainer: the compute driver has the capability "containers", so an image chooses the default user.
+	IsContainer bool
 	// Contents returns the vulnerabilities of the artifact. It is called only if a policy needs them. nil: they are not
 	// known.
 	Contents func() Contents

@@ -245,7 +245,7 @@ func checkNoRoot(i *input) string {
 		return "its user cannot be read"
 	}
 	if config.User == "" {
-		if compute.Driver == "docker" {
+		if i.service.Declared.IsContainer || core.IsImplied(core.DriverCompute, compute.Driver, core.CapContainers) {
 			return "it runs as the image's user, which may be root: add user to compute, as in user = \"1000\""
 		}
 		return ""

@@ -110,7 +110,7 @@ func (r *run) completeVolume(ctx context.Context, s *drill.Service, v *core.Volu
 		}
 	}
 
-	needs, err := unsaved.BehindLinks(ctx, &s.Spec, v, dir, &r.Backup)
+	needs, err := unsaved.BehindLinks(ctx, r.Drivers.Of(&s.Spec), &s.Spec, v, dir, &r.Backup)
 	s.NoteUnsaved(needs)
 	for _, need := range needs {
 		if need.Kind == unsaved.Data {
@@ -147,7 +147,7 @@ func (r *run) dirOf(s *drill.Service, v *core.VolumeSpec) string {
 
 // notePrograms names the programs of the machine that an instance runs. A script hides them from its declaration.
 func (r *run) notePrograms(s *start) {
-	if s.Spec.Compute.Driver != drill.ProcessDriver {
+	if !r.isProcess(&s.Spec) {
 		return
 	}
 	var named []string

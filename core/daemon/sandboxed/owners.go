@@ -42,7 +42,7 @@ func (r *run) userIDs() string {
 func (r *run) keepsUser(s *drill.Service) bool {
 	isWritten := func(v core.VolumeSpec) bool { return (v.Source != "" || v.Shared) && !v.ReadOnly }
 	hasName := cmp.Or(drill.WorkloadOf(&s.Spec).User, r.users[s.Service]) != ""
-	return s.Spec.Compute.Driver == drill.ProcessDriver && !hasName && slices.ContainsFunc(s.Spec.Volumes, isWritten)
+	return r.isProcess(&s.Spec) && !hasName && slices.ContainsFunc(s.Spec.Volumes, isWritten)
 }
 
 // translateOwners gives the restored files in a directory to the users of the sandbox.

@@ -100,7 +100,7 @@ func (r *run) declare(v *state.View) error {
 
 	r.changed = drill.Plan{}
 	for _, d := range r.Change.Set.Services {
-		if drill.WhyUntestable(&d.Spec) != "" {
+		if r.Drivers.WhyUntestable(&d.Spec) != "" {
 			continue
 		}
 
@@ -130,7 +130,7 @@ func (r *run) tamedSet(plan drill.Plan) core.Set {
 			continue
 		}
 
-		d.Spec = plan.TameSpec(d.Spec, r.users[d.Name])
+		d.Spec = plan.TameSpec(r.Drivers, d.Spec, r.users[d.Name])
 		set.Services = append(set.Services, d)
 	}
 	return set

@@ -117,6 +117,7 @@ func (r *run) daemonConfig(version string) (daemon.Config, error) {
 	access, err := json.Marshal(backupindex.Secret{Access: r.repository().Access})
 	return daemon.Config{
 		DataDir: filepath.Join(r.Dir, "d"), Node: nodeName, Version: version, Socket: apiSocket, Volumes: []string{"/"},
+		PluginDirs: []string{r.PluginDir()}, AutoLock: true,
 		Scanner: filepath.Join(runDir, "no-scanner"), Sandbox: &daemon.Sandbox{BackupAccess: access, Prepare: r.prepare},
 	}, err
 }

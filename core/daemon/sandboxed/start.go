@@ -88,7 +88,7 @@ func (r *run) begin(ctx context.Context, s *start, plan drill.Plan, all map[stri
 		// The others serve, or never will.
 		id := core.RevisionID(svc.Name, svc.Active)
 		revision, _ := state.Revisions.Get(tx, id)
-		revision.Spec = plan.TameSpec(revision.Spec, "")
+		revision.Spec = plan.TameSpec(r.Drivers, revision.Spec, "")
 		state.Revisions.Put(tx, id, revision)
 		return nil
 	})

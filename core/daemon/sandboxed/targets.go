@@ -5,11 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"os/user"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/daemon"
@@ -34,7 +32,7 @@ func (r *run) prepare(ctx context.Context, s *state.State) ([]daemon.Target, err
 	if err := r.findUsers(ctx, s.View()); err != nil {
 		return nil, err
 	}
-	if err := r.plan.Tame(ctx, s, r.users); err != nil {
+	if err := r.plan.Tame(ctx, s, r.Drivers, r.users); err != nil {
 		return nil, err
 	}
 	if err := r.prepareSources(ctx, s); err != nil {
@@ -43,7 +41,7 @@ func (r *run) prepare(ctx context.Context, s *state.State) ([]daemon.Target, err
 
 	var specs []core.Spec
 	for _, service := range r.plan.Open() {
-		specs = append(specs, r.plan.TameSpec(service.Spec, r.users[service.Service]))
+		specs = append(specs, r.plan.TameSpec(r.Drivers, service.Spec, r.users[service.Service]))
 	}
 	for _, d := range r.tamedSet(r.plan).Services {
 		specs = append(specs, d.Spec)
@@ -54,55 +52,61 @@ func (r *run) prepare(ctx context.Context, s *state.State) ([]daemon.Target, err
 	return r.startTargets(ctx, specs)
 }
 
-// permissions is the configuration of a compute target. It allows what production has allowed.
-type permissions struct {
-	UserIDs      string   `json:"uid_range,omitempty"`
-	Users        []string `json:"allowed_users,omitempty"`
-	Capabilities []string `json:"allowed_capabilities,omitempty"`
-	Networks     []string `json:"allowed_networks,omitempty"`
-	Sysctls      []string `json:"allowed_sysctls,omitempty"`
-	NodeFiles    []string `json:"allowed_node_files,omitempty"`
-}
+func (r *run) isProcess(s *core.Spec) bool { return r.Drivers.Of(s).Can(core.CapProcesses) }
 
-func (p *permissions) target(driver string) daemon.Target {
-	decode := func([]core.Attribute, bool) (json.RawMessage, error) { return json.Marshal(p) }
-	return daemon.Target{Kind: core.DriverCompute, Driver: driver, Name: "local", Decode: decode}
-}
-
-func (p *permissions) allowContainer(w drill.Workload) {
-	p.Capabilities = append(p.Capabilities, w.Capabilities...)
-	p.Networks = append(p.Networks, w.Networks...)
-	p.Sysctls = slices.AppendSeq(p.Sysctls, maps.Keys(w.Sysctls))
-	for _, file := range w.NodeFiles {
-		path, _, _ := strings.Cut(file, ":")
-		p.NodeFiles = append(p.NodeFiles, path)
-	}
-}
-
-// startTargets returns one target for each driver that the specs need.
+// startTargets returns one target for each driver that the drill needs.
 func (r *run) startTargets(ctx context.Context, specs []core.Spec) ([]daemon.Target, error) {
-	process := &permissions{UserIDs: r.userIDs()}
-	docker := &permissions{Networks: slices.Clone(unsaved.BuiltInNetworks)}
-	hasContainers := false
-	for _, s := range specs {
-		w := drill.WorkloadOf(&s)
-		switch {
-		case s.Compute.Driver == drill.DockerDriver:
-			hasContainers = true
-			docker.allowContainer(w)
-		case hasUser(w.User):
-			process.Users = append(process.Users, w.User)
+	used := map[*core.Driver][]core.Spec{}
+	for _, s := range r.plan { // the data of a service is restored also if it does not run
+		if d := r.Drivers.Of(&s.Spec); drill.CanRun(d) && !d.Can(core.CapContainers) {
+			used[d] = nil
 		}
 	}
 
-	targets := []daemon.Target{
-		process.target(drill.ProcessDriver), {Kind: core.DriverTraffic, Driver: core.LinkDriver, Name: "local"},
+	var networks []string
+	for _, s := range specs {
+		d := r.Drivers.Of(&s)
+		used[d] = append(used[d], s)
+		if d.Can(core.CapContainers) {
+			networks = slices.Concat(networks, unsaved.BuiltInNetworks, drill.WorkloadOf(&s).Networks)
+		}
 	}
-	if !hasContainers {
+
+	targets := []daemon.Target{{Kind: core.DriverTraffic, Driver: core.LinkDriver, Name: "local"}}
+	for d, its := range used {
+		config := r.targetConfig(d, its)
+		decode := func([]core.Attribute, bool) (json.RawMessage, error) { return json.Marshal(config) }
+		targets = append(targets, daemon.Target{Kind: core.DriverCompute, Driver: d.Name, Name: "local", Decode: decode})
+	}
+	if networks == nil {
 		return targets, nil
 	}
 	r.say("starting a container engine")
-	return append(targets, docker.target(drill.DockerDriver)), startEngine(ctx, r.Dir, docker.Networks)
+	return targets, startEngine(ctx, r.Dir, networks)
+}
+
+// targetConfig returns the configuration of a compute target. It allows what production has allowed.
+func (r *run) targetConfig(d *core.Driver, specs []core.Spec) map[string]any {
+	lists := map[string][]string{}
+	if list := d.WorkloadAttribute("networks").AllowedBy; list != "" && d.Can(core.CapContainers) {
+		lists[list] = slices.Clone(unsaved.BuiltInNetworks)
+	}
+	for _, s := range specs {
+		for list, entries := range drill.Grants(d, &s) {
+			lists[list] = append(lists[list], entries...)
+		}
+	}
+
+	config := map[string]any{}
+	for _, a := range d.Target {
+		switch {
+		case lists[a.Name] != nil:
+			config[a.Name] = lists[a.Name]
+		case a.Name == "uid_range" && d.Can(core.CapProcesses):
+			config[a.Name] = r.userIDs()
+		}
+	}
+	return config
 }
 
 func hasUser(name string) bool {
@@ -117,7 +121,7 @@ func (r *run) findUsers(ctx context.Context, v *state.View) error {
 	r.users = map[string]string{}
 	defaults := map[string]map[string]targetUsers{} // by node and target
 	for _, s := range r.plan.Open() {
-		if s.Spec.Compute.Driver != drill.ProcessDriver {
+		if !r.isProcess(&s.Spec) {
 			continue
 		}
 
@@ -134,10 +138,11 @@ func (r *run) findUsers(ctx context.Context, v *state.View) error {
 				}
 				defaults[last.Node] = found
 			}
-			name = defaults[last.Node][last.Target].User
+			target := defaults[last.Node][last.Driver+"/"+last.Target]
+			name = target.User
 			r.users[s.Service] = name
 			if r.keepsUser(s) {
-				r.keptIDs = cmp.Or(r.keptIDs, defaults[last.Node][last.Target].IDs)
+				r.keptIDs = cmp.Or(r.keptIDs, target.IDs)
 			}
 			if name != "" {
 				s.Note("it ran as " + name + ", the user of its target, which a new node must have")
@@ -151,13 +156,13 @@ func (r *run) findUsers(ctx context.Context, v *state.View) error {
 	return nil
 }
 
-// targetUsers are attributes of a target of the process driver.
+// targetUsers are attributes of a target for processes.
 type targetUsers struct {
 	User string  `json:"user"`
 	IDs  idRange `json:"uid_range"`
 }
 
-// readDefaultUsers returns the users of a node's targets of the process driver, by their names.
+// readDefaultUsers returns the users of a node's targets for processes, by DRIVER/NAME.
 func (r *run) readDefaultUsers(ctx context.Context, node string) (map[string]targetUsers, error) {
 	users := map[string]targetUsers{}
 	i := slices.IndexFunc(r.Backup.Parts, func(p core.BackupPart) bool { return p.Service == "" && p.Node == node })
@@ -178,7 +183,7 @@ func (r *run) readDefaultUsers(ctx context.Context, node string) (map[string]tar
 	}
 
 	for _, t := range config.Targets {
-		if t.Driver != drill.ProcessDriver {
+		if t.Kind != core.DriverCompute || !r.isProcess(&core.Spec{Compute: core.Compute{Driver: t.Driver}}) {
 			continue
 		}
 		attributes, err := t.Decode(nil, false)
@@ -189,7 +194,7 @@ func (r *run) readDefaultUsers(ctx context.Context, node string) (map[string]tar
 		if err := json.Unmarshal(attributes, &found); err != nil {
 			return nil, err
 		}
-		users[t.Name] = found
+		users[t.Driver+"/"+t.Name] = found
 	}
 	return users, nil
 }

@@ -167,8 +167,9 @@ func declaredService(r state.Reader, svc *core.Service, number int, now time.Tim
 	}
 	out := policy.Service{Name: name, Declared: policy.State{
 		Revision: number, Count: svc.Count, Spec: &revision.Spec, Sensitive: spec.Sensitive(Drivers{r}, &revision.Spec),
-		Contents:   Contents(r, name, number, &revision.Spec, now),
-		Signatures: SignaturesOf(r, &revision.Spec),
+		IsContainer: state.ComputeCan(r, revision.Spec.Compute.Driver, core.CapContainers),
+		Contents:    Contents(r, name, number, &revision.Spec, now),
+		Signatures:  SignaturesOf(r, &revision.Spec),
 	}}
 	if s, scales := state.Scalings.Get(r, name); scales {
 		out.Declared.Scale = &s.Spec

@@ -62,7 +62,7 @@ func (f *Feature) derivationOf(r state.Reader, rev *core.Revision) (d patch.Deri
 
 // findOtherArchitecture names a node that could not run an image of this one; empty: all can.
 func findOtherArchitecture(r state.Reader, compute core.Compute) string {
-	if compute.Driver != core.ImageDriver {
+	if !state.ComputeCan(r, compute.Driver, core.CapContainers) {
 		return ""
 	}
 

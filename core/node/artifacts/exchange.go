@@ -164,7 +164,7 @@ func (x *Exchange) exportFromAnyNode(ctx context.Context, driver string, digest 
 		}
 		// Another node's copy of an image spares the registry, and the engine need not unpack it. It is also the only way
 		// if the engine has the image and the registry is gone.
-		if driver == core.ImageDriver && x.supplyTarget(ctx, target, key) == nil {
+		if x.hasImages(driver) && x.supplyTarget(ctx, target, key) == nil {
 			return driverhost.Error(x.export(ctx, key, out))
 		}
 		artifact := state.RollbackArtifacts(x.State.View())[driver][digest]
@@ -219,4 +219,9 @@ func (c *counted) Write(data []byte) (int, error) {
 	n, err := c.w.Write(data)
 	c.n += int64(n)
 	return n, err
+}
+
+// hasImages reports whether the artifacts of a driver are images of a container engine.
+func (x *Exchange) hasImages(driver string) bool {
+	return state.ComputeCan(x.State.View(), driver, core.CapContainers)
 }

@@ -38,7 +38,7 @@ func (x *Exchange) Resolve(ctx context.Context, compute core.Compute, artifact c
 			return there, nil
 		}
 	}
-	if sdk.CodeOf(err) == sdk.CodeNotFound && artifact.NamesImage(compute) {
+	if sdk.CodeOf(err) == sdk.CodeNotFound && artifact.IsReference() && x.hasImages(compute.Driver) {
 		return x.searchImage(ctx, compute, artifact, asker, driverhost.Error(err))
 	}
 	return pinned, driverhost.Error(err)

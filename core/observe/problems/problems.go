@@ -5,6 +5,7 @@
 package problems
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -61,7 +62,7 @@ func (f *Finder) WaitsFor(v *state.View, svc *core.Service) string {
 	if why := f.BlockedBy(v); why != "" {
 		return why
 	}
-	if why := targets.WhyPaused(v, svc.Name); why != "" {
+	if why := cmp.Or(targets.WhyPaused(v, svc.Name), targets.WhyUndeleted(v, svc)); why != "" {
 		return why
 	}
 	if held, is := state.HeldBy(v, svc); is && held.Instance != "" {

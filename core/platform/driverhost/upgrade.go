@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -59,7 +60,8 @@ func (t *target) upgraded(ctx context.Context, s *session) (*session, error) {
 		return s, err
 	}
 	t.setOutdated(fmt.Sprintf("old version %s (%s) still runs because the new binary %s cannot take over: %s%s",
-		next.desc.Version, next.digest.Short(), img.digest.Short(), sentence(err), t.rollbackHint(img.path)))
+		next.desc.Version, next.digest.Short(), img.digest.Short(), strings.TrimSuffix(sentence(err), "."),
+		t.rollbackHint(img.path)))
 	return next, nil
 }
 

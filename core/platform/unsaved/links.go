@@ -16,10 +16,10 @@ import (
 // BehindLinks returns what the symbolic links of a volume lead to, outside of the volumes of its service and of a
 // backup. dir has the files of the volume. Data is first in the result.
 func BehindLinks(
-	ctx context.Context, s *core.Spec, v *core.VolumeSpec, dir string, b *core.Backup,
+	ctx context.Context, d *core.Driver, s *core.Spec, v *core.VolumeSpec, dir string, b *core.Backup,
 ) (needs []Need, err error) {
 	follow := followInImage
-	if s.Compute.Driver == ProcessDriver {
+	if d.Can(core.CapProcesses) {
 		follow = followOnMachine
 	}
 

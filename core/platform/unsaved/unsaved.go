@@ -15,9 +15,6 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// ProcessDriver is the driver whose instances see the files of their machine.
-const ProcessDriver = "process"
-
 // BuiltInNetworks are the networks that every container engine has.
 var BuiltInNetworks = []string{"bridge", "host", "none"}
 
@@ -39,7 +36,7 @@ type Need struct {
 	Text string // as core.Unsaved.Text
 }
 
-// workload has the attributes of the drivers process and docker that name something on their machine.
+// workload has the attributes of processes and containers that name something on their machine.
 type workload struct {
 	Command   []string `json:"command"`
 	User      string   `json:"user"`
@@ -48,7 +45,7 @@ type workload struct {
 }
 
 // InSpec returns what a declaration needs besides a backup. config returns the content of a mount.
-func InSpec(s *core.Spec, b *core.Backup, config func(core.Mount) []byte) (needs []Need) {
+func InSpec(d *core.Driver, s *core.Spec, b *core.Backup, config func(core.Mount) []byte) (needs []Need) {
 	for _, v := range s.Volumes {
 		if v.ReadOnly && v.Source != "" {
 			needs = append(needs, reads(v.Source))
@@ -65,10 +62,10 @@ func InSpec(s *core.Spec, b *core.Backup, config func(core.Mount) []byte) (needs
 
 	var w workload
 	_ = json.Unmarshal(s.Compute.Config, &w) // the driver refuses an invalid one
-	switch s.Compute.Driver {
-	case ProcessDriver:
+	switch {
+	case d.Can(core.CapProcesses):
 		needs = append(needs, ofProcess(s, &w, config)...)
-	case core.ImageDriver:
+	case d.Can(core.CapContainers):
 		needs = append(needs, ofContainer(&w)...)
 	}
 
@@ -200,9 +197,6 @@ var usualPath = []string{"/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr
 
 // SearchPath returns the directories of the machine in the declared PATH of a process.
 func SearchPath(s *core.Spec) []string {
-	if s.Compute.Driver != ProcessDriver {
-		return nil
-	}
 	return slices.DeleteFunc(strings.Split(s.Env["PATH"], ":"), func(dir string) bool { return !path.IsAbs(dir) })
 }
 

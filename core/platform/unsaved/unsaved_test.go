@@ -36,7 +36,8 @@ func TestNeedsOfADeclaration(t *testing.T) {
 		{"docker", `{"node_files":["/a:/x:ro","/b:/y"]}`, "", "it reads /a; it may write to the node's file /b (data)"},
 	} {
 		spec := &core.Spec{Compute: core.Compute{Driver: c.driver, Config: []byte(c.config)}, Mounts: []core.Mount{{}}}
-		got := describe(unsaved.InSpec(spec, backup, func(core.Mount) []byte { return []byte(c.mounted) }))
+		driver := &core.Driver{Kind: core.DriverCompute, Name: c.driver}
+		got := describe(unsaved.InSpec(driver, spec, backup, func(core.Mount) []byte { return []byte(c.mounted) }))
 		if got != c.want {
 			t.Errorf("%s %s: got %q, want %q", c.driver, c.config, got, c.want)
 		}
@@ -71,7 +72,8 @@ func TestNeedsBehindLinks(t *testing.T) {
 			Compute: core.Compute{Driver: c.driver},
 			Volumes: []core.VolumeSpec{{Name: "data", Path: "/data", Source: c.source}, {Name: "logs", Path: "/logs"}},
 		}
-		needs, err := unsaved.BehindLinks(t.Context(), spec, &spec.Volumes[0], dir, backup)
+		driver := &core.Driver{Kind: core.DriverCompute, Name: c.driver}
+		needs, err := unsaved.BehindLinks(t.Context(), driver, spec, &spec.Volumes[0], dir, backup)
 		got := strings.TrimPrefix(describe(needs), `the link "db/pg_wal" in volume data leads to `)
 		if err != nil || got != c.want {
 			t.Errorf("%+v: got %q, %v", c, got, err)

@@ -99,108 +99,126 @@ var targetSchema = sdk.Schema{
 
 var workloadSchema = sdk.Schema{
 	{
-		Name: "command", Type: cty.List(cty.String),
+		Name: "command", Type: cty.List(cty.String), InSandbox: sdk.SandboxKeep,
 		Doc: "Arguments of the image's entrypoint, or program and arguments. Default: those of the image.",
 	},
 	{
-		Name: "entrypoint", Type: cty.List(cty.String),
+		Name: "entrypoint", Type: cty.List(cty.String), InSandbox: sdk.SandboxKeep,
 		Doc: "Program and first arguments, which replace the image's entrypoint.",
 	},
-	{Name: "user", Type: cty.String, Doc: "User, or user:group, by name or number. Default: that of the image."},
-	{Name: "working_dir", Type: cty.String, Doc: "Absolute path of the working directory. Default: that of the image."},
-	{Name: "read_only", Type: cty.Bool, Default: cty.False, Doc: "Make the root file system read-only."},
 	{
-		Name: "tmpfs", Type: cty.Map(cty.String),
+		Name: "user", Type: cty.String, InSandbox: sdk.SandboxKeep,
+		Doc: "User, or user:group, by name or number. Default: that of the image.",
+	},
+	{
+		Name: "working_dir", Type: cty.String, InSandbox: sdk.SandboxKeep,
+		Doc: "Absolute path of the working directory. Default: that of the image.",
+	},
+	{
+		Name: "read_only", Type: cty.Bool, Default: cty.False, InSandbox: sdk.SandboxKeep,
+		Doc: "Make the root file system read-only.",
+	},
+	{
+		Name: "tmpfs", Type: cty.Map(cty.String), InSandbox: sdk.SandboxKeep,
 		Doc: "File systems in memory: absolute paths with mount options such as size=64m,mode=1777.",
 	},
 	{
-		Name: "cap_add", Type: cty.List(cty.String),
+		Name: "cap_add", Type: cty.List(cty.String), InSandbox: sdk.SandboxKeep, AllowedBy: "allowed_capabilities",
 		Doc: "Capabilities to add, such as NET_BIND_SERVICE. The target must allow those that are not defaults of " +
 			"the engine.",
 	},
-	{Name: "cap_drop", Type: cty.List(cty.String), Doc: "Capabilities to remove, or ALL."},
 	{
-		Name: "no_new_privileges", Type: cty.Bool, Default: cty.True,
+		Name: "cap_drop", Type: cty.List(cty.String), InSandbox: sdk.SandboxKeep,
+		Doc: "Capabilities to remove, or ALL.",
+	},
+	{
+		Name: "no_new_privileges", Type: cty.Bool, Default: cty.True, InSandbox: sdk.SandboxKeep,
 		Doc: "Prevent setuid programs from gaining privileges.",
 	},
 	{
-		Name: "networks", Type: cty.List(cty.String),
+		Name: "networks", Type: cty.List(cty.String), InSandbox: sdk.SandboxKeep, AllowedBy: "allowed_networks",
 		Doc: "Networks of the engine. Ports are published from the first one. host and none cannot be combined with " +
 			"others. Default: the default bridge.",
 	},
 	{
-		Name: "labels", Type: cty.Map(cty.String),
+		Name: "labels", Type: cty.Map(cty.String), InSandbox: sdk.SandboxKeep,
 		Doc: "Labels of the container. Names that begin with instar. are reserved.",
 	},
 	{
-		Name: "stop_signal", Type: cty.String,
+		Name: "stop_signal", Type: cty.String, InSandbox: sdk.SandboxKeep,
 		Doc: "Signal that stops the instance, such as SIGQUIT. Default: that of the image, or SIGTERM.",
 	},
 	{
-		Name: "init", Type: cty.Bool, Default: cty.False,
+		Name: "init", Type: cty.Bool, Default: cty.False, InSandbox: sdk.SandboxKeep,
 		Doc: "Run an init process that forwards signals and reaps processes.",
 	},
-	{Name: "log_driver", Type: cty.String, Doc: "Log driver, such as local or journald. Default: that of the target."},
-	{Name: "log_options", Type: cty.Map(cty.String), Doc: "Options of log_driver, such as max-size."},
 	{
-		Name: "immutable", Type: cty.Bool, Default: cty.False,
+		Name: "log_driver", Type: cty.String, InSandbox: sdk.SandboxDrop,
+		Doc: "Log driver, such as local or journald. Default: that of the target.",
+	},
+	{
+		Name: "log_options", Type: cty.Map(cty.String), InSandbox: sdk.SandboxDrop,
+		Doc: "Options of log_driver, such as max-size.",
+	},
+	{
+		Name: "immutable", Type: cty.Bool, Default: cty.False, InSandbox: sdk.SandboxKeep,
 		Doc: "Every change of a file outside of tmpfs is drift, even by the program itself.",
 	},
 	{
-		Name: "hostname", Type: cty.String,
+		Name: "hostname", Type: cty.String, InSandbox: sdk.SandboxKeep,
 		Doc: "Host name of the container. Default: its id.",
 	},
 	{
-		Name: "extra_hosts", Type: cty.Map(cty.String),
+		Name: "extra_hosts", Type: cty.Map(cty.String), InSandbox: sdk.SandboxKeep,
 		Doc: "Entries for /etc/hosts: names with an IP address, or with host-gateway for the machine.",
 	},
 	{
-		Name: "shm_size", Type: cty.String,
+		Name: "shm_size", Type: cty.String, InSandbox: sdk.SandboxKeep,
 		Doc: "Size of /dev/shm, such as 256MiB. Default: that of the engine.",
 	},
 	{
-		Name: "swap", Type: cty.Bool,
+		Name: "swap", Type: cty.Bool, InSandbox: sdk.SandboxKeep,
 		Doc: "Allow as much swap as the limit of memory, which is the engine's own default.",
 	},
 	{
-		Name: "mount_permissions", Type: cty.Map(cty.String),
+		Name: "mount_permissions", Type: cty.Map(cty.String), InSandbox: sdk.SandboxKeep,
 		Doc: "Owners and modes of mounted configs and secrets: absolute paths with UID:GID:MODE, such as 33:33:0640.",
 	},
 	{
-		Name: "ulimits", Type: cty.Map(cty.String),
+		Name: "ulimits", Type: cty.Map(cty.String), InSandbox: sdk.SandboxKeep,
 		Doc: "Limits of processes, such as nofile: a number, or SOFT:HARD. -1 is no limit.",
 	},
 	{
-		Name: "fill_volumes", Type: cty.Bool,
+		Name: "fill_volumes", Type: cty.Bool, InSandbox: sdk.SandboxKeep,
 		Doc: "Copy the image's files and their owners into an empty volume without source. Not with Podman.",
 	},
 	{
-		Name: "sysctls", Type: cty.Map(cty.String),
+		Name: "sysctls", Type: cty.Map(cty.String), InSandbox: sdk.SandboxKeep, AllowedBy: "allowed_sysctls",
 		Doc: "Kernel parameters of the container. The target must allow them.",
 	},
 	{
-		Name: "devices", Type: cty.List(cty.String),
+		Name: "devices", Type: cty.List(cty.String), InSandbox: sdk.SandboxHardware,
 		Doc: "Devices of the machine: PATH[:PATH-IN-CONTAINER][:rwm]. The target must allow them.",
 	},
 	{
-		Name: "gpus", Type: cty.List(cty.String),
+		Name: "gpus", Type: cty.List(cty.String), InSandbox: sdk.SandboxHardware,
 		Doc: "GPUs by index or UUID, or all. The target must allow them.",
 	},
 	{
-		Name: "node_files", Type: cty.List(cty.String),
+		Name: "node_files", Type: cty.List(cty.String), InSandbox: sdk.SandboxKeep, AllowedBy: "allowed_node_files",
 		Doc: "Files or sockets of the machine: PATH[:PATH-IN-CONTAINER][:ro]. The target must allow them.",
 	},
 	{
-		Name: "publish", Type: cty.List(cty.String),
+		Name: "publish", Type: cty.List(cty.String), InSandbox: sdk.SandboxDrop,
 		Doc: "Ports of the machine that lead to the container without a route: [IP:]PORT:PORT-IN-CONTAINER[/udp]. " +
 			"The target must allow them. Only one instance on a machine can have them.",
 	},
 	{
-		Name: "privileged", Type: cty.Bool,
+		Name: "privileged", Type: cty.Bool, InSandbox: sdk.SandboxPrivileged,
 		Doc: "Give the container all capabilities and devices. The target must list the service in allowed_privileged.",
 	},
 	{
-		Name: "host_namespaces", Type: cty.List(cty.String),
+		Name: "host_namespaces", Type: cty.List(cty.String), InSandbox: sdk.SandboxPrivileged,
 		Doc: "Namespaces that the container shares with the machine: pid, ipc, uts, cgroup. The target must list the " +
 			"service in allowed_privileged.",
 	},

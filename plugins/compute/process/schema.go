@@ -64,24 +64,24 @@ var targetSchema = sdk.Schema{
 
 var workloadSchema = sdk.Schema{
 	{
-		Name: "command", Type: cty.List(cty.String), Required: true,
+		Name: "command", Type: cty.List(cty.String), Required: true, InSandbox: sdk.SandboxKeep,
 		Doc: "Program and arguments. A relative path starts at the instance's directory, which has the artifact. A " +
 			"name without a slash is also searched in PATH.",
 	},
 	{
-		Name: "working_dir", Type: cty.String, Default: cty.StringVal("."),
+		Name: "working_dir", Type: cty.String, Default: cty.StringVal("."), InSandbox: sdk.SandboxKeep,
 		Doc: "Working directory, relative to the instance's directory. It is created if it does not exist.",
 	},
 	{
-		Name: "user", Type: cty.String,
+		Name: "user", Type: cty.String, InSandbox: sdk.SandboxKeep, AllowedBy: "allowed_users",
 		Doc: "User of the instance, if the driver is root. The target must have it in user or allowed_users.",
 	},
 	{
-		Name: "stop_signal", Type: cty.String, Default: cty.StringVal("SIGTERM"),
+		Name: "stop_signal", Type: cty.String, Default: cty.StringVal("SIGTERM"), InSandbox: sdk.SandboxKeep,
 		Doc: "Signal that stops the instance. Processes that still run after the grace period are killed.",
 	},
 	{
-		Name: "log_max_bytes", Type: cty.Number, Default: cty.NumberIntVal(defaultLogBytes),
+		Name: "log_max_bytes", Type: cty.Number, Default: cty.NumberIntVal(defaultLogBytes), InSandbox: sdk.SandboxKeep,
 		Doc: "Maximum size in bytes of the stored standard output, and of the stored standard error; at least 65536.",
 	},
 }

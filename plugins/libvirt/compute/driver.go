@@ -38,6 +38,7 @@ func (d *Driver) Describe(context.Context) (sdk.Description, error) {
 		Capabilities: []sdk.Capability{
 			sdk.CapLogs, sdk.CapUsage, sdk.CapArtifacts, sdk.CapCommand, sdk.CapSecrets, sdk.CapVolumes, sdk.CapCheck,
 			sdk.CapFreeze, sdk.CapContents, sdk.CapEvidence, sdk.CapOrigins, sdk.CapVersions, sdk.CapHealthCommand,
+			sdk.CapUploads,
 		},
 		Target: targetSchema, Workload: workloadSchema,
 	}, nil

@@ -47,7 +47,7 @@ func (u *uploader) uploadAll(ctx context.Context, set *core.Set) error {
 		if d.Upload != nil {
 			continue
 		}
-		source, err := findSource(ctx, &d.Spec)
+		source, err := u.findSource(ctx, &d.Spec)
 		if err != nil {
 			u.SayErr("%s is not uploaded: %s\n", table.Clean(d.Spec.Artifact.Source), table.Clean(err.Error()))
 		}
@@ -76,7 +76,7 @@ func (u *uploader) request(ctx context.Context, set *core.Set, isPlanned bool, s
 			return err
 		}
 		d := &set.Services[at]
-		source, lack := findSource(ctx, &d.Spec)
+		source, lack := u.findSource(ctx, &d.Spec)
 		if source == nil || cause.Code != core.CodeNotFound || uploads[d.Name] == maxUploads {
 			return hintUpload(cause, d, source, lack)
 		}

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/instarhq/instar/cmd/instar/internal/declaration"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/plugins/compute/process/pack"
 )
@@ -31,15 +32,30 @@ type localSource struct {
 	write    func(context.Context, io.Writer) error
 }
 
+// describe returns enough of a driver to tell which uploads it takes.
+func (u *uploader) describe(ctx context.Context, compute core.Compute) (core.Driver, error) {
+	if compute.TakesUploads() {
+		return core.Driver{Kind: core.DriverCompute, Name: compute.Driver}, nil
+	}
+	drivers, err := declaration.FetchDrivers(ctx, u.api)
+	driver, _ := drivers.Driver(core.DriverCompute, compute.Driver)
+	return driver, err
+}
+
 // findSource returns the source of a service on this machine. It returns nil for a kind of source that is never
 // uploaded, and an error if this machine lacks it.
-func findSource(ctx context.Context, spec *core.Spec) (*localSource, error) {
+func (u *uploader) findSource(ctx context.Context, spec *core.Spec) (*localSource, error) {
+	driver, err := u.describe(ctx, spec.Compute)
+	if err != nil || !driver.Can(core.CapUploads) {
+		return nil, err
+	}
+
 	source := spec.Artifact.Source
 	// A saved image can have another digest than the one in its name.
-	if spec.Artifact.NamesImage(spec.Compute) && !strings.Contains(source, "@") {
+	if driver.Can(core.CapContainers) && spec.Artifact.IsReference() && !strings.Contains(source, "@") {
 		return findImage(ctx, source)
 	}
-	if !spec.Compute.TakesUploads() || !filepath.IsAbs(source) {
+	if !filepath.IsAbs(source) {
 		return nil, nil
 	}
 	path := filepath.Clean(source)
@@ -49,7 +65,7 @@ func findSource(ctx context.Context, spec *core.Spec) (*localSource, error) {
 	case info.Mode().IsRegular():
 		write := func(_ context.Context, w io.Writer) error { return writeFile(path, w) }
 		return &localSource{name: filepath.Base(path), path: path, size: info.Size(), write: write}, nil
-	case info.IsDir() && spec.Compute.Driver != core.ImageDriver:
+	case info.IsDir() && !driver.Can(core.CapContainers):
 		// All folders have one name, so that another checkout causes no rollout.
 		write := func(ctx context.Context, w io.Writer) error { return writeFolder(ctx, path, w) }
 		return &localSource{name: "folder", path: path, isFolder: true, write: write}, nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/driverhost/description"
 	"github.com/instarhq/instar/plugins/compute/docker"
 	"github.com/instarhq/instar/plugins/compute/process"
 	"github.com/instarhq/instar/sdk"
@@ -134,17 +135,17 @@ func fill(v reflect.Value) {
 
 func plainDeclaration() *core.Declared {
 	return &core.Declared{Name: "db", Count: 1, Spec: core.Spec{
-		Compute: core.Compute{Driver: ProcessDriver}, Routes: []core.RouteSpec{{Driver: proxyDriver, Listen: ":80"}},
+		Compute: core.Compute{Driver: "process"}, Routes: []core.RouteSpec{{Driver: "proxy", Listen: ":80"}},
 		Volumes: []core.VolumeSpec{{Name: "data", Source: "/srv/db"}},
 	}}
 }
 
 func TestEachAttributeHasItsTreatment(t *testing.T) {
 	view := restored(t, nil).View()
-	order := &Order{Backup: core.Backup{Parts: []core.BackupPart{{Source: "/srv/db"}}}}
+	order := &Order{Drivers: bundled(t), Backup: core.Backup{Parts: []core.BackupPart{{Source: "/srv/db"}}}}
 	tame := func(d *core.Declared) (*core.Declared, string) {
 		tamed, s := order.Declare(view, *d, d.Count)
-		tamed.Spec = Plan{}.TameSpec(tamed.Spec, "")
+		tamed.Spec = Plan{}.TameSpec(order.Drivers, tamed.Spec, "")
 		return &tamed, strings.Join(s.Notes, "; ")
 	}
 
@@ -179,33 +180,50 @@ func TestEachAttributeHasItsTreatment(t *testing.T) {
 	}
 }
 
-func TestEachAttributeOfADriverHasItsTreatment(t *testing.T) {
+// bundled describes the bundled drivers that work in a sandbox.
+func bundled(t *testing.T) (all Drivers) {
 	for _, driver := range []sdk.Driver{process.New(), docker.New()} {
-		description, err := driver.Describe(t.Context())
+		own, err := driver.Describe(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		known := treatments[description.Name]
-		if len(known) > len(description.Workload) {
-			t.Errorf("treatments has an attribute that %s lacks", description.Name)
+		d, err := description.Driver(own, sdk.ProtocolVersion)
+		if err != nil {
+			t.Fatal(err)
 		}
+		all = append(all, d)
+	}
+	return all
+}
 
-		for _, attribute := range description.Workload {
-			name := attribute.Name
-			spec := core.Spec{Compute: core.Compute{Driver: description.Name, Config: []byte(`{"` + name + `":["x"]}`)}}
-			why := WhyUntestable(&spec)
+func TestEachAttributeOfADriverHasItsTreatment(t *testing.T) {
+	for _, d := range bundled(t) {
+		d.Name += "-of-a-vendor"
+		for _, a := range d.Workload {
+			spec := core.Spec{Compute: core.Compute{Driver: d.Name, Config: []byte(`{"` + a.Name + `":["x:y"]}`)}}
+			why := Drivers{d}.WhyUntestable(&spec)
 			var tamed tamer
-			tamed.compute(&spec, "")
-			isThere, isNamed := attributesOf(&spec)[name] != nil, strings.Contains(strings.Join(tamed.remarks, ""), name)
+			tamed.compute(&d, &spec, "")
+			isThere, isNamed := attributesOf(&spec)[a.Name] != nil, strings.Contains(strings.Join(tamed.remarks, ""), a.Name)
+			isGranted := slices.Equal(Grants(&d, &spec)[a.AllowedBy], []string{"x"})
 
-			holds := map[treatment]bool{
-				kept: isThere && !isNamed, granted: isThere && isNamed, dropped: !isThere && isNamed,
-				privileged: strings.Contains(why, name), hardware: strings.Contains(why, "devices"),
+			holds := map[sdk.SandboxUse]bool{
+				sdk.SandboxKeep: isThere && isNamed == isGranted, sdk.SandboxDrop: !isThere && isNamed,
+				sdk.SandboxPrivileged: strings.Contains(why, a.Name), sdk.SandboxHardware: strings.Contains(why, "devices"),
 			}
-			if !holds[known[name]] {
-				t.Errorf("what does a drill do with %s of %s? Say it in treatments. Now: %s, %q, %q",
-					name, description.Name, spec.Compute.Config, tamed.remarks, why)
+			if !holds[sdk.SandboxUse(a.InSandbox)] {
+				t.Errorf("what does a drill do with %s of %s? Say it with InSandbox in its schema. Now: %s, %q, %q",
+					a.Name, d.Name, spec.Compute.Config, tamed.remarks, why)
 			}
 		}
+	}
+}
+
+func TestADriverMustDeclareTheSandbox(t *testing.T) {
+	d := bundled(t)[0]
+	d.Capabilities = slices.DeleteFunc(d.Capabilities, func(c string) bool { return c == string(sdk.CapSandbox) })
+	why := Drivers{d}.WhyUntestable(&plainDeclaration().Spec)
+	if why != "a sandbox cannot run the driver process" {
+		t.Errorf("got %q", why)
 	}
 }

@@ -47,6 +47,8 @@ type Order struct {
 	Began  time.Time
 	Backup core.Backup
 	Restic restic.Invocation // on the machine
+
+	Drivers Drivers
 }
 
 // ArtifactFile returns the file with an artifact of the change. It does not exist for an image of the backup.
@@ -108,6 +110,9 @@ func (c Config) run(ctx context.Context, order *Order, report *core.DrillReport)
 	}
 	ctx, stop := whileRoomLasts(ctx, box.Dir)
 	defer stop()
+	if err := order.copyDrivers(c.Drivers()); err != nil {
+		return err
+	}
 	if err := order.exportArtifacts(ctx); err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
@@ -163,7 +168,7 @@ func (o *Order) exportArtifacts(ctx context.Context) error {
 	for _, d := range o.Change.Set.Services {
 		artifact := d.Spec.Artifact
 		isSaved := slices.ContainsFunc(o.Backup.Images, func(i core.BackupImage) bool { return i.Digest == artifact.Digest })
-		if artifact.Digest == "" || isSaved || WhyUntestable(&d.Spec) != "" {
+		if artifact.Digest == "" || isSaved || o.Drivers.WhyUntestable(&d.Spec) != "" {
 			continue
 		}
 

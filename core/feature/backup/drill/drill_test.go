@@ -21,7 +21,7 @@ func restored(t *testing.T, specs map[string]core.Spec) *state.State {
 	_, err := s.Update(t.Context(), Meta, func(tx *state.Tx) error {
 		for name, spec := range specs {
 			if spec.Compute.Driver == "" {
-				spec.Compute.Driver = ProcessDriver
+				spec.Compute.Driver = "process"
 			}
 			state.Services.Put(tx, name, core.Service{Format: 1, Name: name, Count: 3, Active: 1, Revision: 2, Rollouts: 2})
 			state.Revisions.Put(tx, name+"/1", core.Revision{Format: 1, Service: name, Number: 1, Spec: spec})
@@ -38,7 +38,7 @@ func restored(t *testing.T, specs map[string]core.Spec) *state.State {
 
 func TestPlanNamesWhatItCannotTest(t *testing.T) {
 	container := func(config string) core.Spec {
-		return core.Spec{Compute: core.Compute{Driver: DockerDriver, Config: json.RawMessage(config)}}
+		return core.Spec{Compute: core.Compute{Driver: "docker", Config: json.RawMessage(config)}}
 	}
 	source := func(path string, readOnly bool) core.Spec {
 		return core.Spec{Volumes: []core.VolumeSpec{{Name: "data", Source: path, ReadOnly: readOnly}}}
@@ -57,7 +57,7 @@ func TestPlanNamesWhatItCannotTest(t *testing.T) {
 		"; it reads /usr of this machine":                     source("/usr", true),
 		"; the driver haproxy is not tested":                  {Routes: []core.RouteSpec{{Driver: "haproxy"}}},
 	} {
-		plan := NewPlan(restored(t, map[string]core.Spec{"db": spec}).View(), &Order{})
+		plan := NewPlan(restored(t, map[string]core.Spec{"db": spec}).View(), &Order{Drivers: bundled(t)})
 		if got := plan["db"].Text(); !strings.HasPrefix(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
@@ -71,14 +71,14 @@ func TestTamedStateBeginsNothing(t *testing.T) {
 		"db":    {Volumes: data, Calls: []core.Call{{Service: "web"}}},
 		"other": {Volumes: data, Tasks: []core.TaskSpec{{Name: "mail", Schedule: "* * * * *"}}},
 	})
-	order := &Order{}
+	order := &Order{Drivers: bundled(t)}
 	order.Services = []string{"web"}
 	plan := NewPlan(s.View(), order)
 	if got := fmt.Sprint(len(plan), plan.Awaited(plan["web"]), plan.Awaited(plan["db"])); got != "2 [db] []" {
 		t.Errorf("the number of services, and what web and db wait for: %s", got)
 	}
 
-	if err := plan.Tame(t.Context(), s, nil); err != nil {
+	if err := plan.Tame(t.Context(), s, order.Drivers, nil); err != nil {
 		t.Fatal(err)
 	}
 	v := s.View()

@@ -29,13 +29,14 @@ const (
 	imageCopies = 3
 )
 
-// Config says where the drills of a machine run, and what they may use. Only Dir is required.
+// Config says where the drills of a machine run, and what they may use. Dir and Drivers are required.
 type Config struct {
 	Dir     string        // sandboxes are below it
 	Hide    []string      // directories with live data
 	Memory  int64         // bytes; default: half of what is available at the start
 	CPU     int64         // thousandths of a core; default: nine tenths of the machine
 	Timeout time.Duration // default: 2 hours
+	Drivers func() Drivers
 }
 
 func (c Config) limits() (sandbox.Limits, error) {

@@ -17,22 +17,25 @@ var engineSockets = []string{"/run/docker.sock", "/var/run/docker.sock"}
 
 // describe notes all that a sandbox replaces, drops or borrows for the spec of a service.
 func (o *Order) describe(r state.Reader, s *Service) {
-	needs := unsaved.InSpec(&s.Spec, &o.Backup, func(m core.Mount) []byte { return o.config(r, m) })
+	driver := o.Drivers.Of(&s.Spec)
+	needs := unsaved.InSpec(driver, &s.Spec, &o.Backup, func(m core.Mount) []byte { return o.config(r, m) })
 	for i, need := range needs {
 		s.borrow(need)
 		if slices.Contains(s.Borrowed, need.Path) {
 			needs[i].Text += " of this machine"
 		}
 	}
-	for _, dir := range unsaved.SearchPath(&s.Spec) {
-		s.Borrowed = append(s.Borrowed, sandbox.Installation(dir)...)
+	if driver.Can(core.CapProcesses) {
+		for _, dir := range unsaved.SearchPath(&s.Spec) {
+			s.Borrowed = append(s.Borrowed, sandbox.Installation(dir)...)
+		}
 	}
 	s.NoteUnsaved(needs)
 
 	if s.IsOpen() {
 		var t tamer
 		spec := s.Spec
-		t.service(&spec, "")
+		t.service(driver, &spec, "")
 		s.Note(t.remarks...)
 	}
 }

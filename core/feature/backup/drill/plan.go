@@ -118,7 +118,7 @@ func (o *Order) examine(r state.Reader, name string) *Service {
 		s.Skip("it did not serve when the backup was made")
 		return s
 	}
-	if why := WhyUntestable(&s.Spec); why != "" {
+	if why := o.Drivers.WhyUntestable(&s.Spec); why != "" {
 		s.Skip(why)
 		return s
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk"
 )
 
 // CertificateFile has the certificate and the key of all routes in a sandbox.
@@ -22,9 +23,9 @@ const withoutPatches = "it ran without automatic patches"
 
 // TameSpec returns a spec that runs once on one machine, begins nothing by itself, and waits for no person. user is the
 // default of its target in production.
-func (p Plan) TameSpec(s core.Spec, user string) core.Spec {
+func (p Plan) TameSpec(drivers Drivers, s core.Spec, user string) core.Spec {
 	var t tamer
-	t.service(&s, user)
+	t.service(drivers.Of(&s), &s, user)
 	t.rollout(&s.Rollout)
 
 	// The checks name the services without which it has run.
@@ -44,9 +45,9 @@ func (t *tamer) remark(applies bool, format string, args ...any) {
 	}
 }
 
-func (t *tamer) service(s *core.Spec, user string) {
+func (t *tamer) service(d *core.Driver, s *core.Spec, user string) {
 	t.placement(s)
-	t.compute(s, user)
+	t.compute(d, s, user)
 	s.Routes, s.Tasks, s.Volumes = edited(s.Routes, t.route), edited(s.Tasks, t.task), edited(s.Volumes, t.volume)
 
 	env := map[string]string{"INSTAR_DRILL": "1"}
@@ -84,19 +85,19 @@ func (t *tamer) placement(s *core.Spec) {
 	s.Constraints, s.Spread, s.EveryNode, s.Resources.CPU = nil, nil, false, 0
 }
 
-func (t *tamer) compute(s *core.Spec, user string) {
+func (t *tamer) compute(d *core.Driver, s *core.Spec, user string) {
 	config := attributesOf(s)
 	for _, name := range slices.Sorted(maps.Keys(config)) {
-		switch treatments[s.Compute.Driver][name] {
-		case dropped:
+		switch a := d.WorkloadAttribute(name); {
+		case a.InSandbox == string(sdk.SandboxDrop):
 			t.remark(isSet(config[name]), "it ran without %s", name)
 			delete(config, name)
-		case granted:
+		case a.AllowedBy != "":
 			t.remark(isSet(config[name]), "the sandbox allowed its %s, as the target of a new node must", name)
 		}
 	}
 
-	takesDefault := s.Compute.Driver == ProcessDriver && WorkloadOf(s).User == ""
+	takesDefault := d.Can(core.CapProcesses) && d.WorkloadAttribute("user").Name != "" && WorkloadOf(s).User == ""
 	if takesDefault && user != "" {
 		config["user"], _ = json.Marshal(user) // never fails
 	}
@@ -107,9 +108,9 @@ func (t *tamer) compute(s *core.Spec, user string) {
 }
 
 func (t *tamer) route(r *core.RouteSpec) {
-	if r.Driver != proxyDriver {
+	if r.Driver != core.LinkDriver {
 		t.remark(true, "the driver %s is not tested: the proxy has its routes", r.Driver)
-		r.Driver, r.Config = proxyDriver, nil
+		r.Driver, r.Config = core.LinkDriver, nil
 	}
 	if r.TLS != nil {
 		t.remark(true, "route %s had a self-signed certificate", r.Name)

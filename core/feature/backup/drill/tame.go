@@ -14,7 +14,7 @@ var Meta = core.VerbBackupDrill.By("drill", "")
 
 // Tame changes a restored state, before anything acts on it. Afterwards no service has instances, and only those of the
 // plan have volumes. users has the argument of TameSpec, by service.
-func (p Plan) Tame(ctx context.Context, s *state.State, users map[string]string) error {
+func (p Plan) Tame(ctx context.Context, s *state.State, drivers Drivers, users map[string]string) error {
 	v := s.View()
 	steps := slices.Concat(
 		deleteAll(v, state.Instances), deleteAll(v, state.InstanceStatuses), deleteAll(v, state.RouteStatuses),
@@ -28,7 +28,9 @@ func (p Plan) Tame(ctx context.Context, s *state.State, users map[string]string)
 			new(tamer).route(&r.Spec) // its service has the remarks
 			r.Pools, r.Hold, r.Maintenance = nil, nil, false
 		}),
-		editAll(v, state.Services, func(tx *state.Tx, svc *core.Service) { p.tameService(tx, svc, users[svc.Name]) }),
+		editAll(v, state.Services, func(tx *state.Tx, svc *core.Service) {
+			p.tameService(tx, drivers, svc, users[svc.Name])
+		}),
 	)
 
 	for len(steps) > 0 {
@@ -91,7 +93,7 @@ func (t *tamer) stored(r state.Reader, svc *core.Service) {
 }
 
 // tameService leaves a service with the revision that served, also if the backup was made during a rollout.
-func (p Plan) tameService(tx *state.Tx, svc *core.Service, user string) {
+func (p Plan) tameService(tx *state.Tx, drivers Drivers, svc *core.Service, user string) {
 	svc.Count, svc.Revision, svc.Previous, svc.KeepUntil = 0, svc.Active, 0, time.Time{}
 	svc.Backoff, svc.Unplaced, svc.Maintenance = nil, nil, false
 
@@ -105,7 +107,7 @@ func (p Plan) tameService(tx *state.Tx, svc *core.Service, user string) {
 		if s := p[svc.Name]; s != nil {
 			revision.Spec = s.Spec
 		}
-		revision.Spec = p.TameSpec(revision.Spec, user)
+		revision.Spec = p.TameSpec(drivers, revision.Spec, user)
 		state.Revisions.Put(tx, id, revision)
 	}
 }

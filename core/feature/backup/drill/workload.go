@@ -9,50 +9,16 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/platform/unsaved"
+	"github.com/instarhq/instar/core/platform/driverhost/description"
+	"github.com/instarhq/instar/sdk"
 )
 
-// The drivers that a sandbox has.
-const (
-	ProcessDriver = unsaved.ProcessDriver
-	DockerDriver  = core.ImageDriver
-	proxyDriver   = core.LinkDriver
-)
-
-// Workload has the attributes of the drivers process and docker that a target must allow.
+// Workload has the attributes whose meaning sdk.CapProcesses and sdk.CapContainers define.
 type Workload struct {
-	User         string            `json:"user"`
-	Capabilities []string          `json:"cap_add"`
-	Networks     []string          `json:"networks"`
-	Sysctls      map[string]string `json:"sysctls"`
-	NodeFiles    []string          `json:"node_files"`
-}
-
-// treatment is what a drill does with an attribute of a compute driver.
-type treatment int
-
-const (
-	unknown    treatment = iota // the service is not tested
-	kept                        // core/platform/unsaved names what it needs from the machine
-	granted                     // kept, and the target of the sandbox allows it
-	dropped                     // it would lead out of the sandbox
-	privileged                  // the service is not tested
-	hardware                    // the service is not tested
-)
-
-// treatments has each attribute of the drivers that a sandbox has. A test compares it with their schemas.
-var treatments = map[string]map[string]treatment{
-	ProcessDriver: {"command": kept, "working_dir": kept, "stop_signal": kept, "log_max_bytes": kept, "user": granted},
-	DockerDriver: {
-		"command": kept, "entrypoint": kept, "user": kept, "working_dir": kept, "read_only": kept, "tmpfs": kept,
-		"cap_drop": kept, "no_new_privileges": kept, "labels": kept, "stop_signal": kept, "init": kept,
-		"immutable": kept, "hostname": kept, "extra_hosts": kept, "shm_size": kept, "ulimits": kept, "fill_volumes": kept,
-
-		"cap_add": granted, "networks": granted, "sysctls": granted, "node_files": granted,
-		"log_driver": dropped, "log_options": dropped, "publish": dropped,
-		"privileged": privileged, "host_namespaces": privileged,
-		"devices": hardware, "gpus": hardware,
-	},
+	User         string   `json:"user"`
+	Capabilities []string `json:"cap_add"`
+	Networks     []string `json:"networks"`
+	NodeFiles    []string `json:"node_files"`
 }
 
 func attributesOf(s *core.Spec) map[string]json.RawMessage {
@@ -71,27 +37,64 @@ func WorkloadOf(s *core.Spec) (w Workload) {
 	return w
 }
 
+// Grants returns what the target of a sandbox must allow for a service, by the attributes of the target.
+func Grants(d *core.Driver, s *core.Spec) map[string][]string {
+	grants := map[string][]string{}
+	for name, value := range attributesOf(s) {
+		list := d.WorkloadAttribute(name).AllowedBy
+		if list == "" || !isSet(value) {
+			continue
+		}
+		for _, entry := range entriesOf(value) {
+			entry, _, _ = strings.Cut(entry, ":")
+			grants[list] = append(grants[list], entry)
+		}
+	}
+	return grants
+}
+
+// entriesOf returns a string, the strings of a list, or the keys of a map.
+func entriesOf(value json.RawMessage) (list []string) {
+	var text string
+	var object map[string]json.RawMessage
+	switch {
+	case json.Unmarshal(value, &text) == nil:
+		return []string{text}
+	case json.Unmarshal(value, &object) == nil:
+		return slices.Sorted(maps.Keys(object))
+	}
+	_ = json.Unmarshal(value, &list) // other types have no entries
+	return list
+}
+
 // WhyUntestable says why a sandbox on this machine cannot run a service; empty: it can.
-func WhyUntestable(s *core.Spec) string {
-	known, isThere := treatments[s.Compute.Driver]
-	if !isThere {
-		return "a sandbox cannot run the driver " + s.Compute.Driver
+func (all Drivers) WhyUntestable(s *core.Spec) string {
+	d := all.Of(s)
+	switch cannot := "a sandbox cannot run the driver " + s.Compute.Driver; {
+	case d.Name == "":
+		return cannot + ", which is not installed on its machine"
+	case !CanRun(d):
+		return cannot
 	}
 
 	const isRoot = "its privileges could change this machine: "
 	config := attributesOf(s)
 	for _, name := range slices.Sorted(maps.Keys(config)) {
-		switch {
-		case !isSet(config[name]):
-		case known[name] == unknown:
-			return "drills of this version do not know its attribute " + name
-		case known[name] == privileged:
+		a := d.WorkloadAttribute(name)
+		if !isSet(config[name]) || description.HasDefault(&a, config[name]) {
+			continue
+		}
+		switch sdk.SandboxUse(a.InSandbox) {
+		case sdk.SandboxKeep, sdk.SandboxDrop:
+		case sdk.SandboxPrivileged:
 			return isRoot + name
-		case known[name] == hardware:
+		case sdk.SandboxHardware:
 			return "a sandbox has no devices"
+		default:
+			return "drills of this version do not know its attribute " + name
 		}
 	}
-	if s.Compute.Driver != DockerDriver {
+	if !d.Can(core.CapContainers) {
 		return ""
 	}
 

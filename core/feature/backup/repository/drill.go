@@ -78,7 +78,7 @@ func (s *Service) Rehearse(ctx context.Context, meta core.Meta, set core.Set) (v
 		if p.Action == core.ActionNone || i < 0 {
 			continue
 		}
-		if why := drill.WhyUntestable(&set.Services[i].Spec); why != "" {
+		if why := s.Drills.Drivers().WhyUntestable(&set.Services[i].Spec); why != "" {
 			return view, core.Errorf(core.CodeUnsupported, "service %q cannot be rehearsed: %s", p.Service, why)
 		}
 		if p.Count > 0 {

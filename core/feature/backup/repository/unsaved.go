@@ -23,7 +23,8 @@ func addUnsaved(r state.Reader, b *core.Backup) {
 
 	for name, svc := range state.Services.All(r) {
 		revision, _ := state.Revisions.Get(r, core.RevisionID(name, svc.Active))
-		b.Unsaved = append(b.Unsaved, unsaved.List(name, unsaved.InSpec(&revision.Spec, b, config))...)
+		driver := state.ComputeDriver(r, revision.Spec.Compute.Driver)
+		b.Unsaved = append(b.Unsaved, unsaved.List(name, unsaved.InSpec(driver, &revision.Spec, b, config))...)
 
 		for _, v := range revision.Spec.Volumes {
 			if repository.Excludes(v.ID(name)) { // on purpose, so it does not count as data

@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -152,7 +153,10 @@ func (r *Runner) provideParent(ctx context.Context, compute core.Compute, parent
 	if err := r.Artifacts.Fetch(ctx, compute, parent); err != nil {
 		return err
 	}
-	if !compute.TakesUploads() || compute.Driver == core.ImageDriver {
+	keepsFiles := func(d core.Driver) bool {
+		return d.Name == compute.Driver && d.Can(core.CapUploads) && !d.Can(core.CapContainers)
+	}
+	if !slices.ContainsFunc(r.Drivers(), keepsFiles) {
 		return nil
 	}
 

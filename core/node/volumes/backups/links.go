@@ -18,6 +18,7 @@ func (w *Worker) findUnsaved(ctx context.Context, job, dir string, part *core.Ba
 	view := w.State.View()
 	svc, _ := state.Services.Get(view, part.Service)
 	revision, _ := state.Revisions.Get(view, core.RevisionID(part.Service, svc.Active))
+	driver := state.ComputeDriver(view, revision.Spec.Compute.Driver)
 
 	var planned core.Backup
 	for _, t := range state.BackupTransfers.All(view) {
@@ -31,7 +32,7 @@ func (w *Worker) findUnsaved(ctx context.Context, job, dir string, part *core.Ba
 			continue
 		}
 		files := filepath.Join(dir, cmp.Or(part.Directory, v.Name))
-		needs, err := unsaved.BehindLinks(ctx, &revision.Spec, &v, files, &planned)
+		needs, err := unsaved.BehindLinks(ctx, driver, &revision.Spec, &v, files, &planned)
 		if err != nil {
 			part.Warnings = append(part.Warnings, fmt.Sprintf("it is unknown whether links lead out of it: %v", err))
 		}

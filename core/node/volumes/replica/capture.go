@@ -214,7 +214,8 @@ func (j *captureJob) refreshMirrors(ctx context.Context) error {
 func (j *captureJob) watchFrom() int64 {
 	view := j.cfg.State.View()
 	for _, service := range state.VolumeGroup(view, j.replica.Service) {
-		if driver := state.ServingSpec(view, service).Compute.Driver; driver != "process" && driver != "docker" {
+		driver := state.ComputeDriver(view, state.ServingSpec(view, service).Compute.Driver)
+		if !driver.Can(core.CapProcesses) && !driver.Can(core.CapContainers) {
 			return 0
 		}
 	}
