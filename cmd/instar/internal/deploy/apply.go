@@ -219,6 +219,9 @@ func (u commands) apply(c *cli.Context, api *client.Client) error {
 	}
 	err = follow.Applied(u.UI, c, api, applied, "applied", follow.AsPlanned(&plan))
 	u.reportUnwell(c, api, &plan)
+	if len(applied.Rollouts) > 0 && !c.Bool("detach") && !ui.ForPrograms(c) {
+		defer u.sayVersions(c, api, &set, &plan)
+	}
 	if err != nil || c.Bool("detach") {
 		return err
 	}

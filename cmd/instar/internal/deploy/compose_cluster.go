@@ -18,11 +18,11 @@ import (
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
-// read returns the set of a project for a cluster. It converts the files twice: the first set tells which images and
-// which services to ask about.
+// read returns the set of a project for a cluster. It converts the files several times: the earlier sets tell which
+// images, services and volumes to ask about.
 func (p *composeProject) read(c *cli.Context, schemas spec.Schemas, uploads *uploader) (core.Set, error) {
 	api := uploads.api
-	draft, err := p.evaluate(c, schemas, true)
+	draft, err := p.evaluate(c, schemas, passDraft)
 	if err != nil {
 		return draft, err
 	}
@@ -40,8 +40,11 @@ func (p *composeProject) read(c *cli.Context, schemas spec.Schemas, uploads *upl
 	if err := p.readExisting(c.Context, api); err != nil {
 		return draft, err
 	}
+	if err := p.readHostnames(c, api, schemas); err != nil {
+		return draft, err
+	}
 
-	set, err := p.evaluate(c, schemas, false)
+	set, err := p.evaluate(c, schemas, passLast)
 	if err != nil {
 		return set, err
 	}
@@ -60,7 +63,7 @@ func (p *composeProject) read(c *cli.Context, schemas spec.Schemas, uploads *upl
 
 // validate is read for a command that uploads nothing, and that works without a daemon.
 func (p *composeProject) validate(c *cli.Context, schemas spec.Schemas) (core.Set, error) {
-	draft, err := p.evaluate(c, schemas, true)
+	draft, err := p.evaluate(c, schemas, passDraft)
 	if err != nil {
 		return draft, err
 	}
@@ -72,7 +75,7 @@ func (p *composeProject) validate(c *cli.Context, schemas spec.Schemas) (core.Se
 	} else if err := cmp.Or(p.readExisting(c.Context, api), p.readImages(c.Context, api, &draft)); err != nil {
 		p.tell(c, unread+": "+err.Error())
 	}
-	return p.evaluate(c, schemas, false)
+	return p.evaluate(c, schemas, passLast)
 }
 
 func findDeclared(set *core.Set, service string) *core.Declared {
@@ -131,6 +134,29 @@ func (p *composeProject) readExisting(ctx context.Context, api *client.Client) e
 		p.options.Existing[service] = had
 	}
 	return nil
+}
+
+// readHostnames learns the host names that single services must keep.
+func (p *composeProject) readHostnames(c *cli.Context, api *client.Client, schemas spec.Schemas) error {
+	set, err := p.evaluate(c, schemas, passUnnamed)
+	if err != nil || len(p.result.Unnamed) == 0 {
+		return err
+	}
+
+	var unnamed core.Set
+	for _, name := range p.result.Unnamed {
+		d := findDeclared(&set, name)
+		unnamed.Services = append(unnamed.Services, core.Declared{Name: name, Adopt: d.Adopt, Spec: core.Spec{
+			Artifact: d.Spec.Artifact, Compute: core.Compute{Driver: d.Spec.Compute.Driver, Target: d.Spec.Compute.Target},
+			Project: d.Spec.Project, Volumes: d.Spec.Volumes, Constraints: d.Spec.Constraints,
+		}})
+	}
+	p.options.Hostnames, err = api.FindHostnames(c.Context, unnamed)
+	if core.IsNotFound(err) {
+		return ui.Failed("this instard is too old for the compose files of this client: %v", err).
+			WithHint("upgrade the nodes first, or use the client of their version")
+	}
+	return err
 }
 
 // desiredSpec returns an empty spec for a service that has no desired revision.

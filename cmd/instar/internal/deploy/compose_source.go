@@ -119,9 +119,18 @@ func checkNoComposeFlags(c *cli.Context) error {
 	return nil
 }
 
-// evaluate converts the files, and returns their set. A draft is made before the images are known, so it is right only
-// about artifacts, and prints only errors.
-func (p *composeProject) evaluate(c *cli.Context, schemas spec.Schemas, isDraft bool) (set core.Set, err error) {
+// pass is one conversion of the files. Only the last one prints notes.
+type pass int
+
+const (
+	passDraft   pass = iota // before the images are known, so it is right only about artifacts and driver settings
+	passUnnamed             // before the host names are known
+	passLast
+)
+
+// evaluate converts the files, and returns their set.
+func (p *composeProject) evaluate(c *cli.Context, schemas spec.Schemas, which pass) (set core.Set, err error) {
+	isDraft := which == passDraft
 	p.result, err = compose.Import(c.Context, p.options)
 	if err != nil {
 		return set, ui.Failed("%v", err)
@@ -137,11 +146,14 @@ func (p *composeProject) evaluate(c *cli.Context, schemas spec.Schemas, isDraft 
 		return sources, diags.Extend(
 			sources.Overlay(p.overlay, spec.OverlayOptions{Inactive: p.result.Inactive, OnlyArtifacts: isDraft}))
 	})
-	if err != nil || isDraft && !read.Diagnostics.HasErrors() {
+	if isDraft {
+		p.options.Published = publishedPorts(&read.Set)
+	}
+	if err != nil || which != passLast && !read.Diagnostics.HasErrors() {
 		return read.Set, err
 	}
 
-	p.result.ForgetAdopted(&read.Set)
+	p.result.ForgetSettled(&read.Set)
 	p.sayNotes(c)
 	for i := range read.Set.Secrets {
 		d := &read.Set.Secrets[i]
@@ -177,6 +189,17 @@ func (p *composeProject) sayNotes(c *cli.Context) {
 	for _, line := range p.result.NoteLines(c.Bool("all-notes")) {
 		p.tell(c, line)
 	}
+}
+
+// publishedPorts returns the attribute publish of each service.
+func publishedPorts(set *core.Set) map[string][]string {
+	ports := map[string][]string{}
+	for _, d := range set.Services {
+		var config struct{ Publish []string }
+		_ = json.Unmarshal(d.Spec.Compute.Config, &config) // the driver's schema has checked it
+		ports[d.Name] = config.Publish
+	}
+	return ports
 }
 
 // withoutTmpfs returns an image without the volumes at which a service has a tmpfs, which the overlay may have added.

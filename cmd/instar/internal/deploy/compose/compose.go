@@ -30,9 +30,11 @@ type Options struct {
 	NodeDir     string            // the directory of the project on the node; default: that of the files
 
 	// IsSource: the files are converted for each apply, and no user edits the declaration.
-	IsSource bool
-	Existing map[string]core.Spec  // what the cluster has, by service
-	Images   map[string]core.Image // by service
+	IsSource  bool
+	Existing  map[string]core.Spec  // what the cluster has, by service
+	Images    map[string]core.Image // by service
+	Hostnames map[string]string     // that services have, or had under Compose
+	Published map[string][]string   // by service: its attribute publish, which the overlay may have set
 }
 
 // Result is a declaration, and what its user must know.
@@ -50,6 +52,7 @@ type Result struct {
 	Project  string   `json:"project"`
 	Inactive []string `json:"-"` // the services of other profiles
 	EnvFiles []string `json:"-"` // that were read
+	Unnamed  []string `json:"-"` // the services that would keep a host name of Options.Hostnames
 
 	variables []string // that the files use
 }
@@ -86,11 +89,13 @@ type service struct {
 	tasks      []*service // one-shot services that have become its tasks
 	ports      []*port    // the best known is first
 	imagePorts []int      // of EXPOSE, without those in ports
+	published  []string   // see Options.Published
 	mentions   []string   // the host names in its texts
 
 	coolifyRoutes []coolifyRoute
 	routers       []*router // of Traefik
 
+	permissions    map[string]string // mount_permissions
 	block, compute *block
 }
 
@@ -160,6 +165,8 @@ func (c *converter) readServices() error {
 		if s.Image == "" && s.Build == nil {
 			return c.positions.find(s.key()).errorf("it has neither image nor build; name an override after its main file")
 		}
+		s.published = c.Published[s.name]
+		c.addImageHealth(s)
 		err := cmp.Or(c.readEnv(s), c.readLabels(s), c.checkFiles(s))
 		if err != nil {
 			return err

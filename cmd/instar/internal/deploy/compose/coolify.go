@@ -120,6 +120,7 @@ func (c *converter) writeCoolifyRoutes(s *service) {
 		case c.claim(s, at, core.RouteSpec{Listen: ":80", Protocol: core.ProtocolHTTP, Host: host, Path: r.path}):
 			b := s.block.add("route", c.routeNames.take(s.name)).text("listen", ":80")
 			b.set("host", c.expression(s, r.host, quote)).text("path", r.path).text("port", s.portName(r.port))
+			allowSlowAnswers(b)
 			c.note(at, "the route leads to port %d, and has no TLS. For HTTPS, listen on :443 and add a tls block", r.port)
 		}
 	}

@@ -1,12 +1,15 @@
 package compose
 
 import (
+	"archive/tar"
 	"cmp"
 	"fmt"
 	"os"
 	"path"
 	"path/filepath"
 	"regexp"
+	"runtime"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -105,6 +108,7 @@ func (c *converter) checkFiles(s *service) error {
 }
 
 func (c *converter) writeFiles(s *service) {
+	s.permissions = map[string]string{}
 	var nodeFiles []string
 	for _, m := range c.mounts(s) {
 		if m.Type == types.VolumeTypeBind && c.isBoundFile(m) && !c.mountBound(s, m) {
@@ -118,6 +122,9 @@ func (c *converter) writeFiles(s *service) {
 	for _, use := range s.Configs {
 		f, target := c.project.Configs[use.Source], cmp.Or(use.Target, use.Source)
 		isProgram := use.Mode != nil && *use.Mode&0o111 != 0
+		if use.Mode != nil && f.File == "" {
+			s.permissions[path.Join("/", target)] = fmt.Sprintf("%d:%d:%04o", idOf(use.UID), idOf(use.GID), *use.Mode&0o777)
+		}
 		switch {
 		case f.Environment != "":
 			c.mountText(s, use.Source, target, c.mark("${"+f.Environment+"?}", c.env.Resolve), isProgram)
@@ -144,7 +151,37 @@ func (c *converter) writeFiles(s *service) {
 			target = "/run/secrets/" + target
 		}
 		c.mountSecret(s, secret, target)
+		if isFile(c.absolute(f.File)) {
+			c.keepPermissions(s, c.absolute(f.File), target)
+		}
 	}
+	s.compute.set("mount_permissions", object(s.permissions, quote))
+}
+
+// idOf returns the number of a user or a group; that of root if it is none.
+func idOf(text string) uint64 {
+	id, _ := strconv.ParseUint(text, 10, 32)
+	return id
+}
+
+// keepPermissions gives a mounted file the owner and the mode that it has in the project. It reports false if those of
+// this machine say nothing about the node.
+func (c *converter) keepPermissions(s *service, file, target string) bool {
+	info, err := os.Stat(file)
+	if err != nil {
+		return false
+	}
+
+	header, err := tar.FileInfoHeader(info, "") // it has the owner on every system
+	isElsewhere := c.NodeDir != "" && c.NodeDir != c.project.WorkingDir
+	if err != nil || isElsewhere || runtime.GOOS != "linux" {
+		c.note(s.key("volumes", target), "the owner and the mode that the file has on the node are unknown here, so all "+
+			"users of the container can read it. Set mount_permissions")
+		return false
+	}
+
+	s.permissions[path.Join("/", target)] = fmt.Sprintf("%d:%d:%04o", header.Uid, header.Gid, info.Mode().Perm())
+	return true
 }
 
 // mountBound mounts a bound file as a config or a secret, unless it must stay a file of the node.
@@ -200,13 +237,20 @@ func (c *converter) nodeFile(s *service, m types.ServiceVolumeConfig) string {
 
 func (c *converter) mountFile(s *service, file, target string, isProgram bool) {
 	content, relative, name := readSmall(file), relativePath(c.Out, file), path.Base(file)
+	isKept := !isProgram && c.keepPermissions(s, file, target)
 	info, err := os.Stat(file)
 	isProgram = isProgram || err == nil && info.Mode()&0o111 != 0 &&
 		(strings.HasPrefix(content, "#!") || !utf8.ValidString(content))
 	isSecret := secretFileRE.MatchString(name) || strings.Contains(content, "PRIVATE KEY-----") ||
 		c.hasPassword("", content)
 	isText := utf8.ValidString(content) && norm.NFC.IsNormalString(content) && !strings.Contains(content, "\x00")
-	if isSecret && isText && !isProgram {
+	decoded, _ := textfile.Decode([]byte(content))
+	hasMark := string(decoded) != content
+	if strings.HasPrefix(content, "#!") && strings.Contains(content, "\r\n") {
+		c.noteHarmless(s.key("volumes", target), "the script gets the line breaks of Unix")
+	}
+
+	if isSecret && (isKept || isText && !isProgram) {
 		c.mountSecret(s, Secret{Origin: name, file: relative}, target)
 		return
 	}
@@ -215,7 +259,7 @@ func (c *converter) mountFile(s *service, file, target string, isProgram bool) {
 			"a config. Move the password to a secret")
 	}
 	f := config{name, "data", "file(" + quote(relative) + ")"}
-	if !isText {
+	if !isText || hasMark {
 		f = config{name, "data_base64", "filebase64(" + quote(relative) + ")"}
 	}
 	c.mountConfig(s, f, target, isProgram)

@@ -49,11 +49,32 @@ func (s *service) healthTest() []string {
 	return s.HealthCheck.Test
 }
 
+// addImageHealth gives a service the HEALTHCHECK of its image, as far as the files do not replace it.
+func (c *converter) addImageHealth(s *service) {
+	image, isKnown := c.Images[s.name]
+	if image.Health == nil {
+		if isKnown && len(s.healthTest()) == 0 {
+			s.HealthCheck = nil // options without a test
+		}
+		return
+	}
+
+	h := *cmp.Or(s.HealthCheck, &types.HealthCheckConfig{})
+	h.Interval = cmp.Or(h.Interval, new(types.Duration(image.Health.Interval)))
+	h.Timeout = cmp.Or(h.Timeout, new(types.Duration(image.Health.Timeout)))
+	h.StartPeriod = cmp.Or(h.StartPeriod, new(types.Duration(image.Health.StartPeriod)))
+	h.Retries = cmp.Or(h.Retries, new(uint64(image.Health.Retries)))
+	s.HealthCheck = &h
+}
+
 func (c *converter) writeHealth(s *service) {
 	h, test, at := s.HealthCheck, s.healthTest(), s.key("healthcheck", "test")
 	isValid := len(test) == 0 || len(test) > 1 && (test[0] == "CMD" || test[0] == "CMD-SHELL")
 	if !isValid && test[0] != "NONE" {
 		c.note(at, "not converted: a list must begin with CMD or CMD-SHELL, and have a command")
+	}
+	if _, isKnown := c.Images[s.name]; h == nil && !isKnown && c.isAwaited(s, types.ServiceConditionHealthy) {
+		h = &types.HealthCheckConfig{} // under Compose, that works only with a HEALTHCHECK
 	}
 	if h == nil || h.Disable || !isValid {
 		if len(s.ports) > 0 && s.ports[0].isUsed { // otherwise requests could come before the program listens
@@ -61,10 +82,8 @@ func (c *converter) writeHealth(s *service) {
 		}
 		return
 	}
-	b := c.healthBlock(s, at, test)
-	if h.Interval != nil {
-		b.text("interval", duration(min(max(timeOr(h.Interval, dockerCheckTime), 100*time.Millisecond), time.Hour)))
-	}
+	b := c.healthBlock(s, at, test).flag("keep_unhealthy", true)
+	b.text("interval", duration(min(max(timeOr(h.Interval, dockerCheckTime), 100*time.Millisecond), time.Hour)))
 	b.text("timeout", duration(min(timeOr(h.Timeout, dockerCheckTime), time.Hour)))
 	if retriesOf(h) != dockerRetries {
 		b.set("failures", strconv.Itoa(retriesOf(h)))
@@ -75,8 +94,10 @@ func (c *converter) writeHealth(s *service) {
 // reach one of its published ports. A data store may listen on its loopback interface while it creates its data.
 func (c *converter) writePortCheck(s *service, number int) {
 	isPublished := slices.ContainsFunc(s.Ports, func(p types.ServicePortConfig) bool { return int(p.Target) == number })
+	isStore := c.knownImage(s).isStore
+	c.noteHarmless(s.key(), "it has no healthcheck, so a release waits until it listens at port %d", number)
 	s.block.add("health", "tcp").text("port", s.portName(number)).
-		flag("allow_loopback", isPublished && !c.knownImage(s).isStore)
+		flag("allow_loopback", isPublished && !isStore).flag("allow_closed", !isStore).flag("keep_unhealthy", true)
 }
 
 func (c *converter) healthBlock(s *service, at key, test []string) *block {
@@ -87,6 +108,7 @@ func (c *converter) healthBlock(s *service, at key, test []string) *block {
 	// With an HTTP check, the calls of other services switch between two requests, and no connection is cut.
 	m := fetchRE.FindStringSubmatch(strings.Join(command, " "))
 	if m != nil && len(s.ports) == 1 && s.ports[0].isUsed && strconv.Itoa(s.ports[0].number) == cmp.Or(m[2], "80") {
+		c.noteHarmless(at, "the node sends this request itself, from outside of the container")
 		return s.block.add("health", "http").text("port", s.portName(s.ports[0].number)).text("path", m[3]).
 			set("headers", object(map[string]string{"Host": m[1]}, quote))
 	}

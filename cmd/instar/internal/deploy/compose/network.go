@@ -2,6 +2,9 @@ package compose
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -21,7 +24,8 @@ func (c *converter) hostNames(caller, s *service) (names []string) {
 	for network, config := range s.Networks {
 		_, isShared := networks[network]
 		if isShared {
-			names = append(names, s.Name, s.ContainerName, s.Hostname)
+			names = append(names, s.Name, s.Hostname)
+			names = append(names, c.containerNames(s)...)
 		}
 		if isShared && config != nil {
 			names = append(names, config.Aliases...)
@@ -38,6 +42,17 @@ func (c *converter) hostNames(caller, s *service) (names []string) {
 	})
 }
 
+// containerNames returns the names that Compose gives to the containers of a service.
+func (c *converter) containerNames(s *service) (names []string) {
+	if s.ContainerName != "" {
+		return []string{s.ContainerName}
+	}
+	for i := range min(max(s.GetScale(), 1), maxRange) {
+		names = append(names, fmt.Sprintf("%s-%s-%d", c.project.Name, s.Name, i+1))
+	}
+	return names
+}
+
 // names returns all siblings, because images have such names built in. A data store gets only those that it mentions,
 // so that a drain stops it last.
 func (c *converter) names(s *service) map[string]string {
@@ -49,7 +64,9 @@ func (c *converter) names(s *service) map[string]string {
 		}
 		for _, name := range c.hostNames(s, other) {
 			switch {
-			case name == s.Hostname, isStore && !slices.Contains(s.mentions, name) && s.DependsOn[other.Name].Condition == "":
+			case name == s.Hostname:
+			case isStore && !slices.Contains(s.mentions, name) && s.DependsOn[other.Name].Condition == "":
+				c.noteHarmless(s.key("image"), "a data store knows only the services that it mentions. Add others to names")
 			case names[name] != "":
 				c.note(other.key(), "the name %s leads only to %s, which has it too. Rename one of them", name, names[name])
 			default:
@@ -81,6 +98,30 @@ func (c *converter) writeNetwork(s *service) {
 		c.noteBroken(s.key("network_mode"), "not converted: the container would have its own network, and would bypass "+
 			"a VPN of the other one. So count is 0. Call the other service by name instead of localhost, and set count")
 	}
+	if s.GetScale() > 1 {
+		c.noteHarmless(s.key(), "each of its names leads to all replicas, through one address")
+	}
+}
+
+// keptHostname returns the host name of a single service, under which its program may keep its data; empty: it has had
+// none so far.
+func (c *converter) keptHostname(s *service) string {
+	var had struct{ Hostname string }
+	_ = json.Unmarshal(c.Existing[s.name].Compute.Config, &had) // a new service has none
+	if had.Hostname != "" {
+		return had.Hostname
+	}
+
+	c.result.Unnamed = append(c.result.Unnamed, s.name)
+	if !c.IsSource && s.hasData {
+		c.note(s.key(), "it gets a new host name. If it keeps its data under that, as RabbitMQ does, set hostname to the "+
+			"one that docker inspect shows")
+	}
+	return c.Hostnames[s.name]
+}
+
+// writeHostname sets hostname and extra_hosts.
+func (c *converter) writeHostname(s *service) {
 	hosts := map[string]string{}
 	for name, addresses := range inOrder(s.ExtraHosts) {
 		if len(addresses) != 1 {
@@ -90,7 +131,12 @@ func (c *converter) writeNetwork(s *service) {
 			hosts[name] = addresses[0]
 		}
 	}
+
 	hostname := s.Hostname
+	keepsName := s.isSingle && hostname == "" && s.NetworkMode != "host" && s.Uts != "host"
+	if keepsName {
+		hostname = c.keptHostname(s)
+	}
 	for _, name := range c.hostNames(s, s) { // a program that calls itself must not wait until it is healthy
 		switch {
 		case !slices.Contains(s.mentions, name) || strings.EqualFold(name, hostname):
@@ -100,6 +146,9 @@ func (c *converter) writeNetwork(s *service) {
 		default:
 			hosts[name] = "127.0.0.1"
 		}
+	}
+	if keepsName && hostname == "" { // like the id of a container, it is no name that a sibling calls
+		hostname = fmt.Sprintf("%.6x", sha256.Sum256([]byte(s.name)))
 	}
 	s.compute.text("hostname", hostname).set("extra_hosts", object(hosts, quote))
 }

@@ -35,6 +35,7 @@ type Note struct {
 
 	service string
 	source  string // it holds only while a volume has this source
+	route   string // it holds only while this route admits all addresses. Such notes are first
 	kind    string // the same for notes that say the same about other places
 }
 
@@ -54,6 +55,10 @@ func (c *converter) noteBroken(k key, format string, args ...any) {
 	c.noteAt(c.entryOf(k), Broken, format, args...)
 }
 
+func (c *converter) noteHarmless(k key, format string, args ...any) {
+	c.noteAt(c.entryOf(k), Harmless, format, args...)
+}
+
 // noteSource is note for a volume that instar does not manage.
 func (c *converter) noteSource(source string, k key, format string, args ...any) {
 	before := len(c.result.Notes)
@@ -63,11 +68,16 @@ func (c *converter) noteSource(source string, k key, format string, args ...any)
 	}
 }
 
-// ForgetAdopted removes the notes about sources that the overlay has made managed volumes.
-func (r *Result) ForgetAdopted(set *core.Set) {
+// ForgetSettled removes the notes about sources that the overlay has adopted, and routes that it guards.
+func (r *Result) ForgetSettled(set *core.Set) {
 	for _, d := range set.Services {
 		for _, original := range d.Adopt {
 			r.Notes = slices.DeleteFunc(r.Notes, func(n Note) bool { return n.source == original })
+		}
+		for _, route := range d.Spec.Routes {
+			if route.Filters != nil && len(route.Filters.Allow) > 0 {
+				r.Notes = slices.DeleteFunc(r.Notes, func(n Note) bool { return n.route == route.BlockName() })
+			}
 		}
 	}
 }
@@ -95,7 +105,13 @@ func (c *converter) noteAt(e entry, rank Rank, format string, args ...any) {
 }
 
 func compareNotes(a, b Note) int {
-	return cmp.Or(slices.Index(ranks, a.Rank)-slices.Index(ranks, b.Rank), cmp.Compare(a.File, b.File), a.Line-b.Line)
+	place := func(n Note) int {
+		if n.route != "" {
+			return -1
+		}
+		return slices.Index(ranks, n.Rank)
+	}
+	return cmp.Or(place(a)-place(b), cmp.Compare(a.File, b.File), a.Line-b.Line)
 }
 
 // maxPlaces is how many further places of a kind of note are named.

@@ -116,7 +116,7 @@ func (s *service) addPort(p port) {
 func (c *converter) findPorts() {
 	for _, s := range c.services {
 		for _, p := range s.Ports {
-			if s.isRouted(p) {
+			if s.canRoute(p) {
 				isHTTP := p.AppProtocol == "http" || p.AppProtocol == "" && slices.Contains(httpPorts, portNumber(p.Published))
 				s.addPort(port{number: int(p.Target), isUsed: true, isHTTP: isHTTP})
 			}

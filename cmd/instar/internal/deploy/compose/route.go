@@ -31,8 +31,13 @@ func (c *converter) claim(s *service, at key, r core.RouteSpec) bool {
 	return true
 }
 
-// isRouted reports whether a published port becomes a route. UDP, large ranges and mode host do not.
+// isRouted reports whether a published port becomes a route.
 func (s *service) isRouted(p types.ServicePortConfig) bool {
+	return s.canRoute(p) && !s.keepsClients(p)
+}
+
+// canRoute reports whether a published port could be a route. UDP, large ranges and mode host cannot.
+func (s *service) canRoute(p types.ServicePortConfig) bool {
 	neighbours := 0
 	for _, other := range s.Ports {
 		if other.Protocol == p.Protocol && max(other.Target, p.Target)-min(other.Target, p.Target) <= maxRange {
@@ -46,6 +51,11 @@ func (s *service) isRouted(p types.ServicePortConfig) bool {
 type span struct {
 	ip, protocol          string
 	outside, inner, count int
+}
+
+func spanOf(p types.ServicePortConfig) span {
+	outside, _, _ := strings.Cut(p.Published, "-")
+	return span{p.HostIP, strings.ToLower(p.Protocol), portNumber(outside), int(p.Target), 1}
 }
 
 func (s span) from(start int) string {
@@ -76,6 +86,7 @@ func (c *converter) writePublished(s *service) {
 		return // the engine ignores them, too
 	}
 	var spans []span
+	routes := map[string]types.ServicePortConfig{}
 	for _, p := range s.Ports {
 		inner := int(p.Target)
 		at := s.key("ports", strconv.Itoa(inner))
@@ -87,38 +98,54 @@ func (c *converter) writePublished(s *service) {
 		case portNumber(outside) == 0 || inner == 0:
 			c.note(at, "it has no fixed port on the node. For clients outside of the cluster, add a route")
 		case s.isRouted(p):
-			c.writePortRoute(s, at, net.JoinHostPort(p.HostIP, outside), s.port(inner))
+			name := c.writePortRoute(s, at, net.JoinHostPort(p.HostIP, outside), s.port(inner))
+			if name != "" && isOpen(p) {
+				routes[name] = p
+			}
 		default:
-			spans = addSpan(spans, span{p.HostIP, strings.ToLower(p.Protocol), portNumber(outside), inner, 1})
+			spans = addSpan(spans, spanOf(p))
 		}
 	}
 	for _, p := range spans {
 		s.isSingle = true
 		c.allow("allowed_publish", p.from(p.outside)+"/"+p.protocol)
-		c.note(s.key("ports"), "those in publish have no route, so they are closed while the instance is replaced")
+		c.note(s.key("ports"), "those in publish have no route, so they are closed while the instance is replaced, "+
+			"and open only on its node")
 	}
 	s.compute.set("publish", texts(each(spans, span.String)))
+	for name, p := range inOrder(routes) {
+		c.noteClientAddress(s, name, p, spans)
+	}
 }
 
-func (c *converter) writePortRoute(s *service, at key, listen string, p *port) {
+// allowSlowAnswers removes the time limit of an HTTP route, which neither a published port nor Traefik has.
+func allowSlowAnswers(route *block) { route.add("config").text("response_timeout", unlimited) }
+
+// writePortRoute returns the name of the route; empty: it has none.
+func (c *converter) writePortRoute(s *service, at key, listen string, p *port) string {
 	r := core.RouteSpec{Listen: listen, Protocol: core.ProtocolTCP}
 	if p.isHTTP {
 		r.Protocol = core.ProtocolHTTP
 	}
 	if !c.claim(s, at, r) {
-		return
+		return ""
 	}
-	b := s.block.add("route", c.routeName(s, p))
+
+	name := c.routeName(s, p)
+	b := s.block.add("route", name)
 	b.text("listen", listen).text("port", s.portName(p.number))
 	if host, _, _ := net.SplitHostPort(listen); p.isHTTP && net.ParseIP(host).IsLoopback() {
 		c.noteBroken(at, "if a proxy of your own is in front of it, its X-Forwarded-Proto and X-Forwarded-For are replaced, "+
 			`unless the node's block traffic "proxy" has trusted_proxies = [%q]`, host)
 	}
 	if p.isHTTP {
-		return
+		allowSlowAnswers(b)
+		c.note(at, `it is taken for plain HTTP, and requests get X-Forwarded headers. If it is not, set protocol = "tcp"`)
+		return name
 	}
 	b.text("protocol", "tcp")
 	if !c.knownImage(s).isStore && p.number > 1024 {
 		c.note(at, "the route passes TCP connections, which end with a release. If this is plain HTTP, remove its protocol")
 	}
+	return name
 }

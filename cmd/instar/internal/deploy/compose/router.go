@@ -285,4 +285,5 @@ func (c *converter) writeRouter(s *service, r *router, path string) {
 		tls.text("redirect_from", r.redirectFrom)
 	}
 	c.writeFilters(s, r, b, path)
+	allowSlowAnswers(b)
 }

@@ -23,7 +23,7 @@ type Secret struct {
 func (s *Secret) block() *block {
 	b := newBlock("secret", s.Name).set("services", texts(s.Services))
 	if s.file != "" {
-		b.add("from", "file").text("path", s.file)
+		b.add("from", "file").text("path", s.file).flag("verbatim", true)
 	}
 	return b
 }

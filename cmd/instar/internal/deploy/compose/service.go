@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -23,6 +24,9 @@ func (c *converter) writeService(s *service) {
 	s.block.add("artifact").set("source", c.image(s))
 	s.compute = s.block.add("compute", "docker")
 	s.isSingle = c.knownImage(s).isStore || schedulerRE.MatchString(s.Name)
+	if s.isSingle && !s.hasReplicas() && !s.isOneShot {
+		c.noteHarmless(s.key(), "by its name or image it must run once, so a release first stops the old container")
+	}
 	tasks := c.writeProgram(s)
 	c.writeContainer(s)
 	writeResources(s)
@@ -42,11 +46,33 @@ func (c *converter) writeService(s *service) {
 	}
 	s.block.blocks = append(s.block.blocks, tasks...)
 	c.writeDeploy(s)
+	c.writeHostname(s)
+	c.writeRestart(s)
+
 	var waits []string
 	for name := range inOrder(s.DependsOn) {
 		waits = append(waits, c.service(name).name)
+		if s.DependsOn[name].Condition == types.ServiceConditionStarted {
+			c.note(s.key("depends_on", name), "each release waits until %s is healthy, not only started", name)
+		}
 	}
-	s.block.set("depends_on", texts(waits)).set("names", object(c.names(s), quote))
+	s.block.set("depends_on", texts(waits)).flag("in_order", waits != nil).set("names", object(c.names(s), quote))
+}
+
+// writeRestart says what follows the end of the program. A service with clients must keep running.
+func (c *converter) writeRestart(s *service) {
+	if s.isOneShot {
+		return
+	}
+
+	serves := func(b *block) bool { return strings.HasPrefix(b.head, "route ") || strings.HasPrefix(b.head, "health ") }
+	if s.mayEnd() && !slices.ContainsFunc(s.block.blocks, serves) {
+		s.block.flag("may_complete", true)
+		c.note(s.key("restart"), "if it exits with 0, it runs again only after a change or a reboot. After any other end "+
+			"a new container starts, without the files outside of volumes")
+		return
+	}
+	c.note(s.key("restart"), "whenever it ends, a new container starts, without the files outside of volumes")
 }
 
 // image returns the expression for the image. Services with the same build share a variable.
@@ -97,9 +123,11 @@ func writeResources(s *service) {
 	if cores > 0 {
 		b.set("cpu", fmt.Sprintf("%.0f", cores*1000))
 	}
-	b.text("memory", size(int64(cmp.Or(limits.MemoryBytes, s.MemLimit))))
+	memory := int64(cmp.Or(limits.MemoryBytes, s.MemLimit))
+	b.text("memory", size(memory))
+	s.compute.flag("swap", memory > 0)
 	if !b.isEmpty() {
-		s.block.blocks = append(s.block.blocks, b)
+		s.block.blocks = append(s.block.blocks, b.flag("limits_only", true))
 	}
 }
 
@@ -116,6 +144,9 @@ func (c *converter) writeDeploy(s *service) {
 	}
 	if s.isSingle {
 		s.block.text("instances", "single")
+	} else if !s.isOneShot && !s.isGlobal() && s.Deploy.UpdateConfig == nil {
+		c.note(s.key(), `in a release, the old container runs beside the new one, and each has its own host name. If it `+
+			`must run once, set instances = "single"`)
 	}
 	if s.StopGracePeriod != nil {
 		s.block.text("grace", duration(max(time.Duration(*s.StopGracePeriod), time.Millisecond)))

@@ -55,28 +55,38 @@ func (c *converter) dependents(s *service) []*service {
 	})
 }
 
+func (c *converter) isAwaited(s *service, condition string) bool {
+	return slices.ContainsFunc(c.services, func(d *service) bool { return d.DependsOn[s.Name].Condition == condition })
+}
+
+func (s *service) restart() string {
+	if s.Deploy.RestartPolicy != nil {
+		return cmp.Or(s.Deploy.RestartPolicy.Condition, "any")
+	}
+	return s.Restart
+}
+
+func (s *service) neverRestarts() bool {
+	return s.restart() == types.RestartPolicyNo || s.restart() == "none"
+}
+
+// mayEnd reports whether Compose leaves a container alone that has exited with 0.
+func (s *service) mayEnd() bool {
+	return s.neverRestarts() || s.restart() == "" || strings.HasPrefix(s.restart(), types.RestartPolicyOnFailure)
+}
+
 // findTasks marks the services that end, and makes them tasks of a dependent where that is the same.
 func (c *converter) findTasks() {
 	for _, s := range c.services {
-		isAwaited := func(condition string) bool {
-			return slices.ContainsFunc(c.services, func(d *service) bool { return d.DependsOn[s.Name].Condition == condition })
-		}
-		restart := s.Restart
-		if s.Deploy.RestartPolicy != nil {
-			restart = cmp.Or(s.Deploy.RestartPolicy.Condition, "any")
-		}
-		isNever := restart == types.RestartPolicyNo || restart == "none"
-		mayEnd := isNever || restart == "" || strings.HasPrefix(restart, types.RestartPolicyOnFailure)
-		serves := len(s.Ports)+len(s.Expose) > 0 || isAwaited(types.ServiceConditionHealthy) ||
+		mayEnd, isNever := s.mayEnd(), s.neverRestarts()
+		serves := len(s.Ports)+len(s.Expose) > 0 || c.isAwaited(s, types.ServiceConditionHealthy) ||
 			strings.Contains(s.Name, "worker")
 		switch {
-		case isAwaited(types.ServiceConditionCompletedSuccessfully) || strings.HasSuffix(s.Deploy.Mode, "-job"):
+		case c.isAwaited(s, types.ServiceConditionCompletedSuccessfully) || strings.HasSuffix(s.Deploy.Mode, "-job"):
 			s.isOneShot = true
 		case mayEnd && !serves && (oneShotRE.MatchString(s.Name) || isNever && s.Extensions["x-exclude_from_hc"] == true):
 			s.isOneShot = true
 			c.note(s.key(), "it seems to end, so it is a task. If it keeps running, give it restart: always")
-		case mayEnd && restart != "" && !serves:
-			c.note(s.key("restart"), "instar always replaces an instance that ends. If the program should end, make it a task")
 		}
 		if s.isOneShot && len(s.Ports)+len(s.routers) > 0 {
 			c.noteBroken(s.key("ports"), "not converted: a task has no ports and no routes")
@@ -103,10 +113,10 @@ func (c *converter) mergeTask(task *service) bool {
 	for _, d := range dependents {
 		if d != host {
 			d.DependsOn[host.Name] = types.ServiceDependency{Condition: types.ServiceConditionStarted}
-			c.note(d.key("depends_on", task.Name), "it is a task of %s, and only the first start of this service waits for it",
-				host.name)
+			c.note(d.key("depends_on", task.Name), "it is a task of %s, so this service waits for that one", host.name)
 		}
 	}
+	c.note(task.key(), "it is a task before each release of %s, not of each apply", host.name)
 	maps.Copy(host.DependsOn, task.DependsOn)
 	host.tasks = slices.Insert(host.tasks, 0, task)
 	c.remove(task)
@@ -132,6 +142,7 @@ func (c *converter) writeProgram(s *service) (tasks []*block) {
 	names := namespace{}
 	addTask := func(t *service, command string) {
 		b := newBlock("task", names.take(t.Name)).text("when", "before_start").set("command", command)
+		b.text("timeout", unlimited)
 		limit, repeats := strings.CutPrefix(t.Restart, types.RestartPolicyOnFailure)
 		if repeats {
 			n, _ := strconv.Atoi(strings.TrimPrefix(limit, ":"))
@@ -147,6 +158,9 @@ func (c *converter) writeProgram(s *service) (tasks []*block) {
 		}
 		return tasks
 	}
+	if image := c.Images[s.name]; len(command)+len(entrypoint) == 0 {
+		entrypoint, command = image.Entrypoint, image.Command
+	}
 	if len(command) == 0 && len(entrypoint) == 1 { // a task needs a command
 		entrypoint = []string{"env", entrypoint[0]}
 	}
@@ -155,15 +169,21 @@ func (c *converter) writeProgram(s *service) (tasks []*block) {
 	}
 	s.compute.set("entrypoint", c.arguments(s, entrypoint))
 	expression := c.arguments(s, command)
+	if expression == "" && c.IsSource && c.Images == nil {
+		expression = `["true"]` // the image is read later
+	}
 	if expression == "" {
 		v := c.require(s.Name+" command", "list(string)", "the CMD of the image", `["true"]`)
 		c.noteBroken(s.key(), "a task needs a command. Set the variable %s to the CMD that docker inspect shows", v.name)
 		expression = v.String()
 	}
 	addTask(s, expression)
-	c.note(s.key(), "its task runs whenever this service changes. Other services wait for it only at their first start")
+	c.note(s.key(), "its task runs whenever this service changes, not with each apply")
 	return tasks
 }
 
 // maxRetries is instar's limit for a task.
 const maxRetries = 10
+
+// unlimited stands for a time limit that Compose does not have.
+const unlimited = "168h"

@@ -22,6 +22,9 @@ type volume struct {
 	adopt  string      // the original of a managed one
 	uses   []volumeUse // sorted by service
 
+	mustExist bool // the engine must not create it
+	isRemote  bool // its options or its driver name a server
+
 	keptOwner *service // as in the cluster
 	wasShared bool     // in the cluster, where a dropped service may still have it
 }
@@ -121,6 +124,7 @@ func isRootOfNode(m types.ServiceVolumeConfig) bool {
 
 var (
 	windowsPathRE = regexp.MustCompile(`^([A-Za-z]:|\\\\)`)
+	remoteTypeRE  = regexp.MustCompile(`^(nfs|cifs|smb|ceph|gluster)`)
 	engineNameRE  = regexp.MustCompile(`^[a-zA-Z0-9][\w.-]*$`)
 )
 
@@ -142,9 +146,12 @@ func (c *converter) sourceOf(v *volume) string {
 	case strings.Contains(config.DriverOpts["o"], "bind") && config.DriverOpts["device"] != "":
 		return c.onNode(config.DriverOpts["device"])
 	case len(config.DriverOpts) > 0 || cmp.Or(config.Driver, "local") != "local":
-		c.noteBroken(key{"volumes", v.id}, "create %s on the node with docker volume create and these options. "+
-			"Otherwise the engine creates a plain one", name)
+		v.mustExist = true
+		v.isRemote = cmp.Or(config.Driver, "local") != "local" || remoteTypeRE.MatchString(config.DriverOpts["type"])
+		c.note(key{"volumes", v.id}, "it stays the engine's volume %s, with the options that it has there. If it is "+
+			"missing, create it with docker volume create and these options", name)
 	case bool(config.External) || c.KeepVolumes:
+		v.mustExist = bool(config.External)
 		c.noteSource(core.EngineVolume+name, at,
 			"it stays the engine's volume %s, without snapshots, backups and failover. For those, give it adopt in "+
 				"place of source", name)
@@ -174,6 +181,21 @@ func (c *converter) isShared(v *volume) bool {
 	return hasSeveralUsers || v.wasShared || s.isOneShot || slices.ContainsFunc(c.volumes, overlaps)
 }
 
+// isLocal reports whether the users of a source must run on one node: one of them writes to it, or to a part of it.
+func (c *converter) isLocal(v *volume) bool {
+	isWritten := false
+	for _, other := range c.volumes {
+		if !core.SourcesOverlap(v.source, other.source) {
+			continue
+		}
+		if slices.ContainsFunc(other.uses, func(u volumeUse) bool { return u.isGlobal() }) {
+			return false
+		}
+		isWritten = isWritten || other.owner() != nil
+	}
+	return isWritten && c.isShared(v) && !v.isRemote
+}
+
 func (c *converter) writeVolumes(s *service) {
 	names := namespace{}
 	var fills, staysEmpty, isWriter bool
@@ -193,7 +215,11 @@ func (c *converter) writeVolumes(s *service) {
 				b.text("adopt", v.adopt).flag("shared", !m.ReadOnly && c.isShared(v))
 				b.flag("snapshot", v.source == "" && !m.ReadOnly && !c.isShared(v))
 			}
-			b.flag("read_only", m.ReadOnly)
+			b.flag("read_only", m.ReadOnly).flag("local", c.isLocal(v)).flag("must_exist", v.mustExist)
+			if v.source != "" && m.ReadOnly && !c.isLocal(v) {
+				c.noteSource(v.source, s.key("volumes", m.Target), "it reads the files of the node on which it runs. With "+
+					"several nodes, keep those equal, or add a constraint")
+			}
 			isWriter = isWriter || !m.ReadOnly
 			switch {
 			case v.source != "":
