@@ -154,6 +154,11 @@ func (p *planner) scale(revision, count int) {
 		p.drainForNodes(down[:surplus])
 	}
 	expected := g.expected()
+	for _, i := range unhealthy {
+		if expected < count && p.mayStayUnhealthy(&p.v.Instances[i]) {
+			expected++
+		}
+	}
 	switch {
 	case expected > count:
 		p.drain(p.chooseSurplus(g, expected-count), fmt.Sprintf("more than the %d wanted", count))

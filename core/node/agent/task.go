@@ -44,12 +44,28 @@ func (w *worker) isSession() bool {
 
 // exited reports that the instance has ended by itself, and how.
 func (w *worker) exited(ctx context.Context, exit *sdk.Exit) {
+	if w.hasCompleted(exit) && ctx.Err() == nil {
+		w.advance(core.InstanceRunning, func(s *core.InstanceStatus) {
+			s.Completed, s.Healthy, s.Verified, s.HealthySince = true, true, true, s.Updated
+			s.Addresses, s.IP, s.Unhealthy, s.Drift = nil, "", "", nil
+		})
+		return
+	}
+
 	if exit != nil && (exit.Code >= 0 || exit.Signal != "") && w.isTask() {
 		w.mu.Lock()
 		w.status.Exit = &core.Exit{Code: exit.Code, Signal: exit.Signal}
 		w.mu.Unlock()
 	}
 	w.fail(ctx, core.InstanceFailed, core.Failure{Message: w.withFence(exitMessage(exit))})
+}
+
+// hasCompleted reports whether the program of a service with may_complete has done its work.
+func (w *worker) hasCompleted(exit *sdk.Exit) bool {
+	inst := w.instance()
+	revision, _ := state.Revisions.Get(w.agent.view(), core.RevisionID(inst.Service, inst.Revision))
+	isSuccess := exit != nil && exit.Code == 0 && !exit.Interrupted
+	return revision.Spec.MayComplete && isSuccess && !w.isTask() && !w.isShutDown()
 }
 
 // keepTaskOutput reads the last lines of a running task before it is destroyed, and returns a function that adds them

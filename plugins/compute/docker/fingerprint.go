@@ -69,7 +69,7 @@ func (t *target) fingerprint(ctx context.Context, c found, rec record) (string, 
 		if err != nil {
 			return "", nil, err
 		}
-		changes = append(began.differences(&e), changes...)
+		changes = slices.Concat(began.differences(&e), changes, t.watchDirectories(c))
 		e.Network = began.Network
 	}
 	files := t.compareFiles(ctx, c, rec)

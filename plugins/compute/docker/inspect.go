@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"net"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/client"
 	"golang.org/x/sys/unix"
 
@@ -75,6 +77,10 @@ func (t *target) read(ctx context.Context, c found) (sdk.Instance, error) {
 	}
 	seen.Created, _ = time.Parse(time.RFC3339Nano, c.Created) // zero if the engine returns no valid time
 	seen.State, seen.Exit = stateOf(c)
+	if seen.Exit != nil && seen.Exit.Code == 0 && t.isLocal() && !t.engineInfo().podman {
+		seen.Exit.Interrupted = !t.hasEndedByItself(ctx, c)
+	}
+	seen.Hostname = c.Config.Hostname
 	seen.Addresses, seen.IP = t.addressesOf(c), projectIP(c)
 	if seen.Addresses == nil && rec.Container == c.ID {
 		seen.Addresses = maps.Clone(rec.Addresses)
@@ -218,6 +224,30 @@ func exitOf(c found) *sdk.Exit {
 		exit.Message += ": " + c.State.Error
 	}
 	return exit
+}
+
+// hasEndedByItself reports whether the engine has seen the end of a container, and has sent it no signal. An engine
+// forgets its events when it restarts, which also stops containers.
+func (t *target) hasEndedByItself(ctx context.Context, c found) bool {
+	seen := map[events.Action]bool{}
+	err := t.engine.call(ctx, readTimeout, "read the events of "+c.Name,
+		func(ctx context.Context, api *client.Client) error {
+			stream := api.Events(ctx, client.EventsListOptions{
+				Since: c.Created, Until: time.Now().Format(time.RFC3339Nano), Filters: client.Filters{}.Add("container", c.ID),
+			})
+			for {
+				select {
+				case m := <-stream.Messages:
+					seen[m.Action] = true
+				case err := <-stream.Err:
+					if errors.Is(err, io.EOF) {
+						return nil
+					}
+					return err
+				}
+			}
+		})
+	return err == nil && seen[events.ActionDie] && !seen[events.ActionKill] && !seen[events.ActionStop]
 }
 
 // addressesOf returns the addresses of the published ports. It returns nil if the engine does not have them, such as

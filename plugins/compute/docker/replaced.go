@@ -3,14 +3,56 @@ package docker
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/moby/moby/api/types/mount"
 )
 
 // mountEscapes are those of the kernel's table of mounts.
 var mountEscapes = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
+
+// boundEvery is how often bound directories are checked. The engine has no event for them.
+const boundEvery = 3 * time.Second
+
+// bound is a container with the last result of replacedDirectories.
+type bound struct {
+	container found
+	changes   []string
+}
+
+// watchDirectories is replacedDirectories for a container that checkBound checks from now on.
+func (t *target) watchDirectories(c found) []string {
+	changes := t.replacedDirectories(c)
+	if c.State.Running && len(c.Mounts) > 0 {
+		t.bound.Store(c.ID, bound{c, changes})
+	}
+	return changes
+}
+
+// checkBound has the containers read again whose directories have changed, until the target is closed.
+func (t *target) checkBound() {
+	tick := time.NewTicker(boundEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-t.Calls.Context().Done():
+			return
+		case <-tick.C:
+		}
+
+		for id, value := range t.bound.Range {
+			switch last := value.(bound); {
+			case cgroupOf(last.container) == "":
+				t.bound.Delete(id)
+			case !slices.Equal(last.changes, t.replacedDirectories(last.container)):
+				t.readSoon(last.container.ID)
+			}
+		}
+	}
+}
 
 // replacedDirectories names the bound directories whose path leads to another one than the container has. A directory
 // that was only moved does not count if the container can write to it: a replacement would start without that data.

@@ -41,7 +41,8 @@ type target struct {
 	checks      healthCommands
 	comparisons comparisons
 	copies      *blobs.Store
-	configs     sync.Map     // the ports and volumes of images in registries: ocispec.ImageConfig, by pinned name
+	configs     sync.Map     // of images in registries: blobs.ImageConfig, by pinned name
+	bound       sync.Map     // the running containers with mounts: bound, by id
 	copying     keyed.Mutex  // held while the copy of an image is made
 	pulls       keyed.Mutex  // one pull of an image at a time
 	holding     keyed.Mutex  // held while the hold or the pinRecord of an image is set or removed
@@ -86,6 +87,7 @@ func openTarget(s *shell.Session[*target], req sdk.ConfigureRequest, cfg targetC
 		return nil, durable.Explain(err, dir)
 	}
 	t.Calls.Go(t.followEvents)
+	t.Calls.Go(t.checkBound)
 	return t, nil
 }
 

@@ -23,8 +23,8 @@ type Subject struct {
 	Awaited bool     // requests wait for it, so it is probed often until a probe passes
 	Freezes *Freezes // nil: it is never frozen
 	Backend Backend  // nil: it runs on this node
-	// AllowLoopback returns the prober for a check with that attribute.
-	AllowLoopback func(port string, probe Prober) Prober
+	// AllowLoopback and AllowClosed return the prober for a check with that attribute.
+	AllowLoopback, AllowClosed func(port string, probe Prober) Prober
 }
 
 // Run performs the checks of an instance until ctx ends. It calls changed with every new verdict, one call at a time.
@@ -68,6 +68,9 @@ func runCheck(ctx context.Context, check core.HealthCheck, subject Subject, chan
 	}
 	if subject.Backend != nil {
 		probe = newRemoteProber(subject, probe)
+	}
+	if check.AllowClosed {
+		probe = subject.AllowClosed(check.Port, probe)
 	}
 	m := NewMachine(check, subject.Last, time.Now())
 	m.awaited = subject.Awaited

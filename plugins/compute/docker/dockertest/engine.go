@@ -34,6 +34,7 @@ type Engine struct {
 	API      *client.Client
 
 	options []string
+	wrapper []string // the command that starts dockerd
 	env     []string
 	podman  bool
 	offline bool         // see goOffline
@@ -57,6 +58,11 @@ var ErrNotRoot = errors.New("dockerd needs root")
 // Start starts an engine with additional options of dockerd. Stop removes everything that it has created.
 func Start(ctx context.Context, options ...string) (*Engine, error) {
 	return start(ctx, &Engine{options: options})
+}
+
+// StartThrough is Start with a command that executes dockerd, for example in another mount namespace.
+func StartThrough(ctx context.Context, wrapper []string) (*Engine, error) {
+	return start(ctx, &Engine{wrapper: wrapper})
 }
 
 // sparing makes the engine's Go programs collect garbage rarely. Each container starts a dozen processes that run for
@@ -138,7 +144,7 @@ func (e *Engine) Run(ctx context.Context, options ...string) error {
 			return err
 		}
 	}
-	args = slices.Concat([]string{"--net=" + e.net.file()}, args, options)
+	args = slices.Concat([]string{"--net=" + e.net.file()}, e.wrapper, args, options)
 	cmd := exec.Command("nsenter", args...)
 	// A temporary folder below Dir is removed with the engine. Podman leaves every loaded image there.
 	cmd.Env = slices.Concat(os.Environ(), e.env, []string{

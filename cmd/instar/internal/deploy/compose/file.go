@@ -122,8 +122,9 @@ func (c *converter) writeFiles(s *service) {
 	for _, use := range s.Configs {
 		f, target := c.project.Configs[use.Source], cmp.Or(use.Target, use.Source)
 		isProgram := use.Mode != nil && *use.Mode&0o111 != 0
-		if use.Mode != nil && f.File == "" {
-			s.permissions[path.Join("/", target)] = fmt.Sprintf("%d:%d:%04o", idOf(use.UID), idOf(use.GID), *use.Mode&0o777)
+		if f.File == "" && (use.Mode != nil || use.UID+use.GID != "") { // Compose binds a file as it is
+			mode := *cmp.Or(use.Mode, new(types.FileMode(0o444)))
+			s.permissions[path.Join("/", target)] = fmt.Sprintf("%d:%d:%04o", idOf(use.UID), idOf(use.GID), mode&0o777)
 		}
 		switch {
 		case f.Environment != "":

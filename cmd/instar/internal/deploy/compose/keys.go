@@ -20,7 +20,7 @@ var handled = map[tree.Path]string{
 		"stop_grace_period stop_signal sysctls tmpfs ulimits user volumes volumes_from working_dir " +
 		"privileged pid ipc uts cgroup",
 	"services.*.build":                         "context dockerfile target args",
-	"services.*.configs.*":                     "source target mode",
+	"services.*.configs.*":                     "source target mode uid gid",
 	"services.*.secrets.*":                     "source target",
 	"services.*.depends_on.*":                  "condition required restart",
 	"services.*.deploy":                        "mode replicas labels resources placement update_config restart_policy",

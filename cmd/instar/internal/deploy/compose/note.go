@@ -68,18 +68,19 @@ func (c *converter) noteSource(source string, k key, format string, args ...any)
 	}
 }
 
-// ForgetSettled removes the notes about sources that the overlay has adopted, and routes that it guards.
+// ForgetSettled removes the notes about sources that the overlay has adopted, and routes that it guards
+// or removes.
 func (r *Result) ForgetSettled(set *core.Set) {
+	isOpen := map[string]bool{}
 	for _, d := range set.Services {
 		for _, original := range d.Adopt {
 			r.Notes = slices.DeleteFunc(r.Notes, func(n Note) bool { return n.source == original })
 		}
 		for _, route := range d.Spec.Routes {
-			if route.Filters != nil && len(route.Filters.Allow) > 0 {
-				r.Notes = slices.DeleteFunc(r.Notes, func(n Note) bool { return n.route == route.BlockName() })
-			}
+			isOpen[route.BlockName()] = route.Filters == nil || len(route.Filters.Allow) == 0
 		}
 	}
+	r.Notes = slices.DeleteFunc(r.Notes, func(n Note) bool { return n.route != "" && !isOpen[n.route] })
 }
 
 func (c *converter) entryOf(k key) entry {

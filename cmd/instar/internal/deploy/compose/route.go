@@ -144,6 +144,9 @@ func (c *converter) writePortRoute(s *service, at key, listen string, p *port) s
 		return name
 	}
 	b.text("protocol", "tcp")
+	if s.isSingle && !s.hasReplicas() {
+		b.text("drain", "3s") // new clients wait meanwhile
+	}
 	if !c.knownImage(s).isStore && p.number > 1024 {
 		c.note(at, "the route passes TCP connections, which end with a release. If this is plain HTTP, remove its protocol")
 	}
