@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -35,9 +36,21 @@ func TestComposeProjectsOfEarlierVersions(t *testing.T) {
 		files := "http://" + engine.Address + ":8080/cgi-bin/db/"
 		awaitPage(t, files+"rows", recordedRows)
 
+		describeDB := func() string {
+			return harness.ScriptIn(t, dir, "export DOCKER_HOST="+engine.Endpoint+`
+				docker inspect $(docker ps -qf label=instar.service=shop-db) -f '{{.Config.Hostname}}
+					{{index .Config.Labels "instar.node"}} {{range .Mounts}}{{if .RW}}{{.Source}}{{end}}{{end}}'`)
+		}
+		before := describeDB()
+		_, plan := c.Instar("plan", filepath.Join(dir, "shop/compose.yaml"))
+		c.MustContain(plan, strings.Fields(before)[0], "in_order", "keep_unhealthy", "response_timeout", "shop-db-1")
+
 		c.Must("apply", "-yes", "-var", "RELEASE=2", filepath.Join(dir, "shop/compose.yaml"))
 		awaitPage(t, files+"start", "2 a-password-of-this-fixture\n")
 		awaitPage(t, files+"rows", recordedRows)
+		if after := describeDB(); after != before {
+			t.Errorf("host name, node and directory were %q, and are %q", before, after)
+		}
 	})
 }
 

@@ -27,12 +27,32 @@ type site struct {
 	at      int // the machine on which commands run
 }
 
+type siteOptions struct {
+	target string // further attributes of the driver
+	// setUp is a script for the mount namespace of machine $N, with the folder in $0; empty: it has none of its own.
+	setUp string
+}
+
 func newSite(t *testing.T, machines int) *site {
 	need.Program(t, "docker-compose")
+	return newSiteWith(t, machines, siteOptions{})
+}
+
+func newSiteWith(t *testing.T, machines int, options siteOptions) *site {
 	s := &site{T: t, dir: filepath.Join(t.TempDir(), "shop")}
 	harness.FailOn(t, os.Mkdir(s.dir, 0o755))
-	for range machines {
-		engine, err := dockertest.Start(context.Background())
+	onDisk := func(i int) []string {
+		if options.setUp == "" {
+			return nil
+		}
+		return []string{
+			"unshare", "--mount", "--propagation=slave", "sh", "-ec",
+			fmt.Sprintf("N=%d\n%s\nexec \"$@\"", i, options.setUp), s.dir,
+		}
+	}
+
+	for i := range machines {
+		engine, err := dockertest.StartThrough(context.Background(), onDisk(i+1))
 		dockertest.Need(t, err)
 		t.Cleanup(func() { harness.FailOn(t, engine.Stop()) })
 		s.engines = append(s.engines, engine)
@@ -42,12 +62,17 @@ func newSite(t *testing.T, machines int) *site {
 	s.Members, _ = harness.Neighbours(t, func(o *node.ClusterOptions) {
 		o.Voters, o.Port, o.Member = machines, 4748, `node_grace = "30s"`
 		o.Host = func(i int) string { return s.engines[i-1].Address }
-		o.Wrap = func(i int, command []string) []string { return harness.BesideEngine(s.engines[i-1])(command) }
+		o.Wrap = func(i int, command []string) []string {
+			return harness.BesideEngine(s.engines[i-1])(append(onDisk(i), command...))
+		}
 		o.NodeConfig = func(i int) string {
-			return fmt.Sprintf(`compute "docker" "local" { endpoint = %q }
+			return fmt.Sprintf(`compute "docker" "local" {
+endpoint = %q
+%s
+}
 traffic "proxy" "local" {}
 volumes { allow = ["engine:*", %q] }
-`, s.engines[i-1].Endpoint, s.dir)
+`, s.engines[i-1].Endpoint, options.target, s.dir)
 		}
 	})
 	return s
