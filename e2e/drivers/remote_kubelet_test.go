@@ -231,7 +231,7 @@ func (k *outsider) cordon(s *site) {
 	s.AwaitOutput("cannot start: no Kubernetes node", "instance", "list", "-o", "json")
 	s.AwaitOutput("service job could not replace", "status")
 	s.Log(s.Must("status"))
-	s.WantExit(3, "is cordoned", "apply", "-yes", "-timeout", "8s", s.file(s.backend.service("job", "v-two")))
+	s.WantExit(3, "is cordoned", "apply", "-yes", "-timeout", "15s", s.file(s.backend.service("job", "v-two")))
 	s.MustContain(fmt.Sprint(s.running()), before...)
 
 	k.run(s.T, "kubectl", "uncordon", "node")
@@ -289,6 +289,12 @@ func (k *outsider) blockChecks(s *site) {
 		s.Must("wait", "job")
 		s.MustContain(fmt.Sprint(s.running()), before...)
 	}
+
+	// An operator who knows that it is broken follows the hint.
+	run("ip", "route", "delete", podNetwork)
+	s.AwaitOutput("instar service restart job", "status")
+	s.Must("service", "restart", "job", "-detach")
+	s.Await("the Pod has ended", func() bool { return !slices.Contains(s.running(), before[0]) })
 }
 
 func (k *outsider) sign(s *site) {
