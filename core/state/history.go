@@ -56,6 +56,9 @@ func RecordsUntil(
 	countBefore := func(isLater func(core.Meta) bool) uint64 {
 		return uint64(sort.Search(int(n), func(i int) bool {
 			record, err := read(ctx, uint64(i)+1)
+			if m := record.Txn.Meta; m.Clock.IsZero() && !last.Txn.Meta.Clock.IsZero() && m.Time.Equal(last.Txn.Meta.Time) {
+				record, err = read(ctx, uint64(i)+2) // the record of a restore has no clock
+			}
 			failed = cmp.Or(failed, err)
 			return isLater(record.Txn.Meta)
 		}))

@@ -13,6 +13,8 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
+const keepsOne = "snapshot = true\nkeep_snapshots = 1"
+
 const everyMinute = `task "tick" {
   schedule = "* * * * *"
   command  = ["true"]
@@ -31,7 +33,7 @@ func TestClockWasAhead(t *testing.T) {
 	wrap := func(command []string) []string { return clocks.Wrap(1, command) }
 	c := harness.StartCluster(t, node.Options{Bin: bin, Wrap: wrap}, func(string) {})
 	deploy := func(word string) {
-		c.ApplyDiary(harness.Diary{Name: "db", Volume: "data", Word: word, InVolume: "keep_snapshots = 1", More: everyMinute})
+		c.ApplyDiary(harness.Diary{Name: "db", Volume: "data", Word: word, InVolume: keepsOne, More: everyMinute})
 	}
 	files := filepath.Join(c.Dir, "files")
 
@@ -91,6 +93,7 @@ func TestClockWasAhead(t *testing.T) {
 	c.Subtest("a new volume is not taken for lost after a restore", func(c *harness.Cluster) {
 		saved := filepath.Join(c.Dir, "saved.instar")
 		c.Saved(saved)
+		c.LoseMachine()
 		c.Restore(saved)
 		c.ApproveWhenReported()
 		c.ApplyDiary(harness.Diary{Name: "new", Volume: "data", Word: "one"})
