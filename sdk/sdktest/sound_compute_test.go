@@ -41,7 +41,7 @@ type soundCompute struct {
 }
 
 var instanceSchema = sdk.Schema{
-	{Name: "behaviour", Type: cty.String, Default: cty.StringVal("runs"), Doc: "What it does.", InSandbox: sdk.SandboxKeep},
+	{Name: "behaviour", Type: cty.String, Default: cty.StringVal("runs"), Doc: "Its action.", InSandbox: sdk.SandboxKeep},
 	{Name: "command", Type: cty.List(cty.String), Doc: "The same; behaviour wins.", InSandbox: sdk.SandboxKeep},
 	{Name: "key", Type: cty.String, Sensitive: true, Doc: "What clients have to show.", InSandbox: sdk.SandboxKeep},
 	{Name: "size", Type: cty.Number, Doc: "Anything.", InSandbox: sdk.SandboxKeep},
