@@ -60,11 +60,12 @@ func (l *log) Show(views []core.RolloutView, now time.Time) error {
 	return nil
 }
 
-// longWait returns what a rollout waits for if that is a task, if no instance can start for lack of resources, or if
-// all are healthy but it does not switch, for example because of a port in use. It returns it once, and only after the
-// wait has lasted for a while.
+// longWait returns what a rollout waits for if that is a task or a driver, if no instance can start for lack of
+// resources, or if all are healthy but it does not switch, for example because of a port in use. It returns it once,
+// and only after the wait has lasted for a while.
 func (l *log) longWait(v *core.RolloutView, now time.Time) string {
 	id, text := v.Rollout.ID(), v.Progress.Waiting
+	isCreating := v.Rollout.Phase < core.RolloutCanary && v.Progress.Created < v.Progress.Wanted
 	switch {
 	case v.Rollout.Phase == core.RolloutProvisioning && strings.Contains(text, "room for "):
 		text = "free resources: " + text
@@ -72,6 +73,9 @@ func (l *log) longWait(v *core.RolloutView, now time.Time) string {
 		text = "its analysis: " + text
 	case strings.Contains(text, "instar rollout approve"): // also in a canary step
 	case strings.HasPrefix(text, "task "):
+	case isCreating && len(v.Progress.Troubles) > 0 && v.Rollout.Failure == nil:
+		t := v.Progress.Troubles[0]
+		text = t.Instance + " on " + t.Node + ": " + t.Message
 	case v.Rollout.Phase >= core.RolloutBaking || v.Rollout.Phase == core.RolloutCanary ||
 		v.Progress.Healthy < v.Progress.Wanted:
 		text = ""
