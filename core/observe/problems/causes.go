@@ -53,7 +53,11 @@ func (l List) addCauses(risks []core.Risk) {
 	}
 
 	for root, names := range down {
-		root.Message += fmt.Sprintf("; %s %s no healthy instance", listSome(names), english.Plural(len(names), "has", "have"))
+		list := listSome(names)
+		if len(names) <= 4 {
+			list = english.And(names)
+		}
+		root.Message += fmt.Sprintf("; %s %s no healthy instance", list, english.Plural(len(names), "has", "have"))
 	}
 }
 
@@ -77,6 +81,13 @@ func (c causes) serviceCauseOf(r *core.Risk) *core.Risk {
 		for _, other := range c.ofService[r.Service] {
 			isFresh := other.Code == core.ProblemWritesLost && hasJustMoved(c.view, r.Service, c.now)
 			if isFresh || other.Code == core.ProblemCalleeDown || c.isDown(other) {
+				return other
+			}
+		}
+	case r.Code == core.ProblemDataSetAside:
+		snapshot, _ := state.VolumeSnapshots.Get(c.view, r.Subject)
+		for _, other := range c.ofService[r.Service] {
+			if other.Code == core.ProblemWritesLost && other.Node == snapshot.Node && snapshot.Abandoned {
 				return other
 			}
 		}

@@ -33,7 +33,7 @@ func replicaRisks(v *state.View) (out []core.Risk) {
 				"service %s fails over as soon as no instance can write on node %s", g.Service, g.Node))
 		case canFailOver(v, g.Service):
 			out = append(out, serviceRisk(g.Service, core.ProblemFailover, core.SeverityCritical,
-				"this says what it loses, "+savedBeside(v, g.Service)+"and asks: `"+command+"`",
+				"`"+command+"` says which writes that loses, "+savedBeside(v, g.Service)+"and asks",
 				"service %s can start from a copy of its volumes: %s", g.Service, silence))
 		default:
 			out = slices.Concat(out, copyRisks(v, &g), comparisonRisks(v, &g), guardRisks(v, &g))

@@ -32,9 +32,7 @@ func lostWriteRisks(v *state.View) (out []core.Risk) {
 
 	for _, m := range state.VolumeMoves.All(v) {
 		isAccepted := m.State == core.VolumeMoved && m.Failover != nil && m.Failover.Confirmed
-		node, _ := state.NodeStatuses.Get(v, m.From)
-		isAway := node.State == core.NodeDown || node.State == core.NodeUnreachable
-		if isAccepted && isAway && isAbandonedBy(v, &m) {
+		if isAccepted && !isAnswering(v, m.From) && isAbandonedBy(v, &m) {
 			loss := core.VolumeLoss{Move: m.Name, From: m.From, To: m.To, Ended: m.Ended, Failover: *m.Failover}
 			add(m.Service, &loss, core.SeverityNotice, "an operator has accepted that; they are on the disk of "+m.From)
 		}

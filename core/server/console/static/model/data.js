@@ -18,7 +18,7 @@ const PROTECTIONS = [
   ['drill failed', 'bad', (view) => view.last_drill?.outcome === 'failed'],
   ['writes lost', 'warn', (view) => view.volume.lost],
   ['no backup', 'warn', (view) => !view.last_backup],
-  ['backups late', 'warn', (view, areBackupsLate) => areBackupsLate],
+  ['backups fail or are late', 'warn', (view, areBackupsLate) => areBackupsLate],
   ['copy differed', 'warn', (view) => view.volume.differed],
   ['lacks a copy', 'warn', lacksCopies],
   ['backed up', 'good', () => true],
@@ -26,7 +26,7 @@ const PROTECTIONS = [
 
 /** Returns the VolumeViews with their `protection`, the least protected first. */
 export function byProtection(views, risks) {
-  const areBackupsLate = risks.some(({ code }) => ['backup_overdue', 'backup_paused'].includes(code));
+  const areBackupsLate = risks.some(({ code }) => ['backup_fails', 'backup_overdue', 'backup_paused'].includes(code));
   function judge(view) {
     const rank = PROTECTIONS.findIndex(([, , applies]) => applies(view, areBackupsLate));
     const [label, tone] = PROTECTIONS[rank];

@@ -2,9 +2,19 @@
 
 import { h } from '../lib/dom.js';
 import { icon } from '../ui/icons.js';
-import { spoken, toneOf } from '../ui/parts.js';
+import { link, spoken, toneOf } from '../ui/parts.js';
 import { riskDetails } from '../ui/problems.js';
 import { remedyButton } from './service/recovery.js';
+
+/** The overview shows this many effects of a node. Its own page has all. */
+const FIRST_EFFECTS = 6;
+
+function effectList({ effects, href, service }) {
+  const shown = service || href === location.hash ? effects : effects.slice(0, FIRST_EFFECTS);
+  return h('ul.effects', { 'aria-label': 'Its effects' },
+    shown.map((effect) => item({ ...effect, since: undefined })), // the cause says when it began
+    shown.length < effects.length && h('li.concern', link(href, `Show all ${effects.length} effects`)));
+}
 
 function item(concern) {
   const { message, href, effects = [] } = concern;
@@ -18,7 +28,7 @@ function item(concern) {
       h('span.symbol', { class: tone }, icon(tone ?? 'info'), spoken(severity)),
       h('div', h('p', h('strong', message)), riskDetails(concern, 3)),
       remedyButton(concern), open),
-    effects.length > 0 && h('ul.effects', { 'aria-label': 'Its effects' }, effects.map(item)));
+    effects.length > 0 && effectList(concern));
 }
 
 /** A list of the result of findConcerns. */
