@@ -53,6 +53,16 @@ func TestExecInServingContainer(t *testing.T) {
 	l.run(127, "exec job -- env no-such-program")
 	l.run(2, "exec job -- env PGPASSWORD=s3cret id", "seems to have a password")
 	l.run(0, "exec -public job -- env PGPASSWORD=s3cret id", "uid=")
+	l.run(0, "exec job -- echo mongosh -p hunter2", "the arguments are recorded")
+	viewer := regexp.MustCompile(`"text": "(.*?)"`).FindStringSubmatch(l.run(0, "token create -o json wall -role viewer"))
+	for _, read := range []string{"events", "task history -o json job @exec"} {
+		l.run(0, read, "hunter2")
+		cmd := l.command(read)
+		cmd.Env = append(cmd.Env, "INSTAR_TOKEN="+viewer[1])
+		if out, err := cmd.CombinedOutput(); err != nil || bytes.Contains(out, []byte("hunter2")) {
+			t.Errorf("a viewer's %s: %v\n%s", read, err, out)
+		}
+	}
 	l.run(0, "exec -user web job -- id", "uid=1000")
 	l.run(1, "exec -instance other-1 job -- id", "no running instance other-1")
 
