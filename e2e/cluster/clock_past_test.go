@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -93,7 +94,8 @@ func TestClockWasAhead(t *testing.T) {
 	c.Subtest("a new volume is not taken for lost after a restore", func(c *harness.Cluster) {
 		saved := filepath.Join(c.Dir, "saved.instar")
 		c.Saved(saved)
-		c.LoseMachine()
+		harness.FailOn(c.T, c.Node.Teardown(c.Context()))
+		harness.FailOn(c.T, os.RemoveAll(c.Node.DataDir()))
 		c.Restore(saved)
 		c.ApproveWhenReported()
 		c.ApplyDiary(harness.Diary{Name: "new", Volume: "data", Word: "one"})
