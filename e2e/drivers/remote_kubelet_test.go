@@ -292,8 +292,9 @@ func (k *outsider) blockChecks(s *site) {
 
 	// An operator who knows that it is broken follows the hint.
 	run("ip", "route", "delete", podNetwork)
+	defer run("ip", "route", "add", podNetwork, "via", k.Address(1))
 	s.AwaitOutput("instar service restart job", "status")
-	s.Must("service", "restart", "job", "-detach")
+	s.Must("service", "restart", "job")
 	s.Await("the Pod has ended", func() bool { return !slices.Contains(s.running(), before[0]) })
 }
 
