@@ -46,7 +46,11 @@ func buildReleasedAcme(t *testing.T) string {
 func buildGate(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
-	harness.ScriptIn(t, dir, fmt.Sprintf("%q/instar driver new gate -kind traffic -sdk %q/sdk\ncd *-gate\n%s\n%s",
+	harness.ScriptIn(t, dir, fmt.Sprintf(`%q/instar driver new gate -kind traffic -sdk %q/sdk
+		cd instar-traffic-gate
+		sed -i 's/driver) Probe(/driver) generatedProbe(/' *.go
+		%s
+		%s`,
 		harness.Built.Bin, harness.Built.Repository, addVariants("traffic", "main", "."), buildDriver))
 	return filepath.Join(dir, "instar-traffic-gate", "driver")
 }

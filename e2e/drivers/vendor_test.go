@@ -168,3 +168,17 @@ func TestVendorsApplianceIsVerified(t *testing.T) {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
+
+// The driver counts no requests, says so, and wipes a file that stands for an operator's configuration.
+func TestVendorsSuiteIsFair(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "foreign")
+	harness.FailOn(t, os.WriteFile(file, []byte("intranet"), 0o600))
+
+	out, _ := exec.CommandContext(t.Context(), filepath.Join(harness.Built.Bin, "instar"), "driver", "verify",
+		variantOf(t, buildGate(t), "wipes "+file), "-data-plane", "-foreign", "cat "+file,
+		"-run", "observe/counts|backend/foreign").CombinedOutput()
+	(&harness.Cluster{T: t}).MustContain(string(out),
+		"the target reports unsupported.counts", "configuration that is not its own", "1 failed, 1 skipped")
+}

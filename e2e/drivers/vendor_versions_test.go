@@ -206,6 +206,7 @@ func deleteWithoutTarget(v *vendorNode) {
 	const giveUp = "instar target give-up compute/acme/local -node n1"
 	args := append(strings.Fields(giveUp)[1:], "-yes")
 	v.Must(v.apply("job", "acme", "")...)
+	v.Must(v.apply("db", "acme", "}\nvolume \"data\" {\npath = \"data\"")...)
 	v.Refuses("is healthy", args...)
 
 	v.reconfigure(acmeTarget, "# removed")
@@ -214,6 +215,7 @@ func deleteWithoutTarget(v *vendorNode) {
 	v.WantExit(3, giveUp, "service", "delete", "job", "-yes", "-wait", "-timeout", "5s")
 	v.Must(args...)
 	v.Await("the service is gone", func() bool { return !strings.Contains(v.Must("service", "list"), "job") })
+	v.Refuses(`"db" may still write to its volumes`, args...)
 }
 
 func TestVendorsTrafficDriverFallsBack(t *testing.T) {
