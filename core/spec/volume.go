@@ -45,6 +45,9 @@ func (s *serviceDecoder) volumes(d *core.Declared) {
 		if original := f.text("adopt", ""); original != "" {
 			adopt[name], d.Adopt = original, adopt
 		}
+		if f.given("must_exist") && !f.given("source") {
+			s.addError("No source", "must_exist is for a volume with source.", f.place("must_exist"))
+		}
 		from := f.text("from", "")
 		s.spec.Volumes = append(s.spec.Volumes, core.VolumeSpec{
 			Name: name, Path: f.text("path", ""), Source: f.text("source", ""), ReadOnly: f.flag("read_only"),
@@ -73,6 +76,9 @@ func normaliseVolumes(s *core.Spec) {
 	for i := range s.Volumes {
 		s.Volumes[i].Path = cleanPath(s.Volumes[i].Path)
 		s.Volumes[i].Shared = s.Volumes[i].Shared || s.Volumes[i].From != ""
+		if v := &s.Volumes[i]; v.Source == "" { // copies of environments and rehearsals remove the source
+			v.Local, v.MustExist = false, false
+		}
 	}
 	s.Single = s.Single || exclusiveVolume(s) != ""
 }
@@ -96,8 +102,8 @@ func (s *serviceChecker) volumes() {
 			s.fault("Declared twice", fmt.Sprintf("Two volumes have the path %q.", v.Path), at("path")...)
 		}
 		seen[inside] = true
-		if v.Source == "" && (v.Local || v.MustExist) || v.Local && s.spec.Project == "" {
-			s.fault("Not for this volume", "local and must_exist need a source, and local needs a project.", "volume", v.Name)
+		if v.Local && s.spec.Project == "" {
+			s.fault("No project", "local keeps the services of a project together. Set project.", at("local")...)
 		}
 		switch {
 		case v.From != "":

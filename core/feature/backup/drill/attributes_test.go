@@ -22,7 +22,8 @@ const keptFields = `Name NoScale NoPatch StartWithout Upload
 	Ports.Name Ports.Number Ports.CalledAt Ports.Early Resources.Memory Env Grace Single Metrics.Port Metrics.Path
 	Mounts.Config Mounts.Digest Mounts.Path Mounts.Calls Mounts.ServiceValues Mounts.Values Mounts.Mode
 	Health.Type Health.Port Health.Path Health.Status Health.Interval Health.Timeout Health.HealthyFor Health.Failures
-	Health.Headers Health.AllowLoopback
+	Health.Headers Health.AllowLoopback Health.KeepUnhealthy InOrder MayComplete LimitsOnly Volumes.Local
+	Volumes.MustExist
 	Routes.Name Routes.Protocol Routes.Host Routes.Path Routes.Port Routes.Config Routes.Link
 	Routes.Filters.Allow Routes.Filters.RateLimit Routes.Filters.HTTPSPort Routes.Filters.Redirects
 	Routes.Filters.BasicAuth Routes.Filters.StripPrefix Routes.Filters.RequestHeaders Routes.Filters.ResponseHeaders
@@ -63,6 +64,7 @@ var remarkedFields = map[string][2]string{
 
 // otherFields say why they need no remark of their own.
 var otherFields = map[string]string{
+	"Health.AllowClosed":   "a drill is stricter without it, and its failure names the port",
 	"Compute.Driver":       "TestPlanNamesWhatItCannotTest",
 	"Compute.Config":       "TestEachAttributeOfADriverHasItsTreatment",
 	"Adopt":                "TestRehearsalOfAnAdoption in e2e/drills",

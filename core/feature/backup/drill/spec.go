@@ -50,6 +50,9 @@ func (t *tamer) service(d *core.Driver, s *core.Spec, user string) {
 	t.compute(d, s, user)
 	s.Routes, s.Tasks, s.Volumes = edited(s.Routes, t.route), edited(s.Tasks, t.task), edited(s.Volumes, t.volume)
 
+	// A program that does not listen with the restored data has not come back.
+	s.Health = edited(s.Health, func(c *core.HealthCheck) { c.AllowClosed = false })
+
 	env := map[string]string{"INSTAR_DRILL": "1"}
 	maps.Copy(env, s.Env)
 	s.Env = env
@@ -141,7 +144,7 @@ func (t *tamer) volume(v *core.VolumeSpec) {
 
 	if v.EngineName() != "" {
 		t.remark(true, "volume %s was an empty directory in place of %s", v.Name, v.Source)
-		v.Source = ""
+		v.Source, v.Local, v.MustExist = "", false, false
 	}
 }
 
