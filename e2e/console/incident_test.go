@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/e2e/need"
@@ -17,9 +19,13 @@ import (
 
 // startWithData starts three voters, and a service with a volume on n2 for each set of attributes. Its program prints
 // the rows that it finds at its start.
-func startWithData(t *testing.T, volumes map[string]string) *cluster {
+func startWithData(t *testing.T, volumes map[string]string, prepare ...func(*cluster, *testing.T)) *cluster {
 	need.Root(t)
 	c := startCluster(t, node.ClusterOptions{Voters: 3, Member: `node_grace = "15s"`})
+	for _, step := range prepare {
+		step(c, t)
+	}
+
 	c.instar(t, "node", "drain", "n1")
 	c.instar(t, "node", "drain", "n3")
 	for name, attributes := range volumes {
@@ -89,7 +95,7 @@ func TestRecoveryOfADeadNode(t *testing.T) {
 	p.checkLayouts()
 
 	check(t, c.Nodes[1].Kill())
-	const cause = "node n2 is down; db, files have no healthy instance"
+	const cause = "node n2 is down; db and files have no healthy instance"
 	c.seeProblem(p, cause)
 	c.wantOneEntry(t, cause)
 	p.await(`document.querySelector('.concerns > li').innerText.match(/Recover db.*Recover files.*no further voter/s)`)
@@ -187,4 +193,57 @@ func TestLostWrites(t *testing.T) {
 	c.awaitScreen(t, []string{"logs", "db"}, "found second.")
 	p.visit("")
 	p.seeNo("and lost")
+}
+
+// mountDisks puts the volumes on ext4. On tmpfs, each sync reads all files, so no damage lasts until a comparison.
+func (c *cluster) mountDisks(t *testing.T) {
+	need.Program(t, "mkfs.ext4")
+	for _, n := range c.Nodes {
+		dir := filepath.Join(n.DataDir(), "volumes")
+		check(t, os.MkdirAll(dir, 0o711))
+		_, err := output(".", "sh", "-ec", `truncate -s 512M "$0"; mkfs.ext4 -q "$0"; mount -o loop "$0" "$1"`,
+			n.DataDir()+".img", dir)
+		check(t, err)
+		t.Cleanup(func() { check(t, unix.Unmount(dir, unix.MNT_DETACH)) })
+	}
+}
+
+// A damaged copy is shown and repaired. The service starts from it also after its node was removed.
+func TestVerifyAndRemoveButtons(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	c := startWithData(t, map[string]string{"db": "copies = 3\ncopy_every = \"1s\""}, (*cluster).mountDisks)
+	c.awaitScreen(t, []string{"volume", "show", "db/data"}, "n1   current", "n3   current")
+	p := startBrowser(t).open(t, c.console(0)+"#token="+c.admin)
+	p.visit("services/db/data")
+	p.change("Verify the copies")
+	p.seeNo("never verified")
+
+	// The size and the time stay, but syncs repair the file for as long as it is new.
+	if !eventually(func() bool {
+		_, _ = output(c.Nodes[0].DataDir(), "find", "volumes/db", "-name", "rows", "-exec", "sh", "-c",
+			`at=$(stat -c %y "$0"); printf frost >"$0"; touch -d "$at" "$0"`, "{}", ";") // a sync may rename its directory
+		out, _ := c.Nodes[0].CLI(t.Context(), "volume", "verify", "db")
+		return strings.Contains(out, "has differed")
+	}) {
+		t.Fatal("no comparison finds the damage")
+	}
+	p.see("The copy on n1 differed")
+	p.seeNo("a comparison runs")
+	p.checkLayouts()
+
+	check(t, c.Nodes[1].Kill())
+	p.visit("nodes/n2")
+	p.see("node n2 is down")
+	p.checkLayouts()
+	p.click("Remove n2")
+	p.see("db/data has a copy on n1 and a copy on n3")
+	p.confirmOff("Remove n2")
+	p.click("Close")
+	p.visit("")
+	p.see("is not in the cluster any more")
+	p.click("Recover db")
+	p.see("Fail over db from n2")
+	p.confirmOff("Fail over")
+	c.awaitScreen(t, []string{"logs", "db"}, "found first.")
 }
