@@ -52,7 +52,8 @@ func (w *worker) check(ctx context.Context) {
 	w.recoverIP(ctx, &revision.Spec)
 	health.Run(ctx, health.Subject{
 		Checks: revision.Spec.Health, Addresses: status.Addresses, Routes: revision.Spec.Routes,
-		Command: w.newHealthCommand(), Freezes: &w.freezes, AllowLoopback: w.allowLoopback, AllowClosed: w.allowClosed, Backend: w.backend(),
+		Command: w.newHealthCommand(), Freezes: &w.freezes, AllowLoopback: w.allowLoopback, AllowClosed: w.allowClosed,
+		Backend: w.backend(),
 		Last:    health.Verdict{Healthy: status.Healthy, Reason: status.Unhealthy, Unreached: status.Unreached},
 		Awaited: revision.Spec.Rollout.Strategy == core.StrategyRecreate,
 	}, w.setVerdict)
