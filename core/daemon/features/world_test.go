@@ -186,7 +186,7 @@ func (w *world) publish() {
 	w.update("agent:n1", func(tx *state.Tx) {
 		state.Nodes.Put(tx, "n1", node)
 		for _, d := range []core.Driver{
-			{Kind: core.DriverCompute, Name: "process"},
+			{Kind: core.DriverCompute, Name: "process", Capabilities: []string{"usage"}},
 			{Kind: core.DriverTraffic, Name: "proxy", Capabilities: []string{"hold"}},
 		} {
 			d.Format, d.Node, d.Version = core.Format, "n1", "1.0.0"
