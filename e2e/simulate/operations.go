@@ -209,7 +209,8 @@ func drawSameName(d *drawer) string {
 	switch d.IntN(4) {
 	case 0:
 		return "admin: apply -yes " + d.file(web) + " " + d.file(api, "together") + "; " +
-			again("environment copy shop -as shop-y -host y.test"+d.ifNew(" -yes", ""), "environment remove shop-y -yes -wait")
+			again("environment copy shop -as shop-y -host y.test"+d.ifNew(" -yes", ""),
+				"environment remove shop-y -services -yes -wait")
 	case 1:
 		return again("token create guest -role viewer; checkpoint create same; policy apply -yes policy.hcl",
 			"token revoke guest; checkpoint delete same; policy delete deadline")
