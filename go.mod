@@ -38,7 +38,7 @@ require (
 	github.com/hashicorp/terraform-exec v0.26.0
 	github.com/hashicorp/terraform-plugin-framework v1.19.0
 	github.com/hiddeco/sshsig v0.2.0
-	github.com/instarhq/instar/sdk v0.0.0-20261231213447-f22822477a20
+	github.com/instarhq/instar/sdk v0.0.0-20270101004158-33c4d3f7d405
 	github.com/johannesboyne/gofakes3 v1.2.0
 	github.com/klauspost/compress v1.20.3
 	github.com/mholt/acmez/v3 v3.1.7
