@@ -167,13 +167,17 @@ func TestModuleBelowAWorkspace(t *testing.T) {
 	}
 }
 
-// The templates have the same requirements as the SDK, so a generated driver builds without network access where the
+// The templates require only what the SDK does, so a generated driver builds without network access where the
 // SDK was built.
 func TestRequirementsAreThoseOfTheSDK(t *testing.T) {
 	t.Parallel()
-	if got, want := read(t, "templates/common/go.sum.tmpl"), read(t, "../../../../../sdk/go.sum"); got != want {
-		t.Error("templates/common/go.sum.tmpl is not sdk/go.sum any more: copy it")
+	sums := read(t, "../../../../../sdk/go.sum")
+	for line := range strings.Lines(read(t, "templates/common/go.sum.tmpl")) {
+		if !strings.Contains(sums, line) {
+			t.Errorf("templates/common/go.sum.tmpl has a line that sdk/go.sum lacks: %s", line)
+		}
 	}
+
 	requirement := regexp.MustCompile(`(?m)^\s+([\w.-]+\.[\w.-]+/\S+) (v\S+)`)
 	of := func(path string) map[string]string {
 		out := map[string]string{}
