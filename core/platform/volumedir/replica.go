@@ -48,7 +48,7 @@ type Held struct {
 type Round struct {
 	Origin string    `json:"origin"` // changes when the directories of the volumes are replaced, as by a restore
 	Began  time.Time `json:"began"`  // by the source's clock, like the times of its files
-	Ended  time.Time `json:"ended"`  // by this node's clock
+	Ended  time.Time `json:"ended"`  // a ReplicaTime
 }
 
 // Slots is a private directory with versions of one volume: directories, or read-only snapshots of btrfs.
@@ -58,6 +58,20 @@ type Slots string
 // have here.
 func (d Dir) ReplicaSlots(v core.VolumeName) Slots {
 	return Slots(filepath.Join(string(d), v.Service, v.Name, replicaDir))
+}
+
+// ReplicaTime returns a time that no ctime in some copies exceeds yet, also on a file server with another clock.
+func (d Dir) ReplicaTime(volumes []core.VolumeName) time.Time {
+	latest := time.Now()
+	for _, v := range volumes {
+		var stat unix.Stat_t
+		slots := string(d.ReplicaSlots(v))
+		err := errors.Join(unix.Utimes(slots, nil), unix.Stat(slots, &stat))
+		if changed := time.Unix(stat.Ctim.Unix()); err == nil && changed.After(latest) {
+			latest = changed
+		}
+	}
+	return latest
 }
 
 // MirrorSlots returns the place for the versions of a volume that this node sends to another one.

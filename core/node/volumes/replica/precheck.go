@@ -55,8 +55,10 @@ func (p *precheck) afterRestart(ctx context.Context, mirrors string) error {
 }
 
 // beforeWalk looks for the damage that rsync sees without reading, such as a deleted file. It asks the source only if
-// something has changed in the directory since rsync last walked it.
-func (p *precheck) beforeWalk(ctx context.Context, v core.VolumeName, dir string) (isDamaged bool, err error) {
+// something has changed in the directory since rsync last walked it. readsAll: the times of the source are not reliable,
+// so rsync compares all contents.
+func (p *precheck) beforeWalk(ctx context.Context, v core.VolumeName, dir string, readsAll bool,
+) (mayBeDamaged bool, err error) {
 	if len(p.slots) == 0 {
 		return false, nil
 	}
@@ -70,9 +72,11 @@ func (p *precheck) beforeWalk(ctx context.Context, v core.VolumeName, dir string
 		return false, err
 	}
 
-	found, err := p.find(ctx, v, names)
-	if err != nil || len(found) == 0 {
-		return false, err
+	if !readsAll {
+		found, err := p.find(ctx, v, names)
+		if err != nil || len(found) == 0 {
+			return false, err
+		}
 	}
 	return true, p.setDamageAside(ctx, v)
 }
@@ -105,7 +109,7 @@ func (p *precheck) find(ctx context.Context, v core.VolumeName, scope compare.Sc
 	for slot, times := range p.slots {
 		if slots.Has(slot) {
 			dirs = append(dirs, slots.Path(slot))
-			checks = append(checks, &slotCheck{slotTimes: times, unmoved: map[string]bool{}})
+			checks = append(checks, &slotCheck{slotTimes: times, unmoved: map[string]bool{}, touched: map[string]bool{}})
 		}
 	}
 	if len(dirs) == 0 {
@@ -137,12 +141,13 @@ type slotCheck struct {
 	damaged  []difference
 	doubtful []difference    // damaged if their directory is unmoved
 	unmoved  map[string]bool // by path
+	touched  map[string]bool // the entries that something else than a round has changed
 }
 
 // add judges one entry. copied.how is empty if it is equal.
 func (c *slotCheck) add(original *compare.Entry, copied difference) {
 	isOld := original.Exists() && original.InodeSince.Before(c.began)
-	isTouched := hasChangedAfter(&copied.Entry, c.ended) // so not by a round
+	isTouched := hasChangedAfter(&copied.Entry, c.ended)
 
 	looksSame := copied.IsFile() && original.Size == copied.Size && original.Modified == copied.Modified
 	if isOld && looksSame {
@@ -150,13 +155,14 @@ func (c *slotCheck) add(original *compare.Entry, copied difference) {
 			c.unmoved[dir] = true
 		}
 	}
-	if isTouched { // it explains the differences in a directory better than a rename
-		c.unmoved[copied.Path] = true
+	if isTouched {
+		c.touched[copied.Path] = true
 	}
+	isDeleted := !copied.Exists() && c.touched[parentOf(copied.Path)] && time.Unix(0, original.Modified).Before(c.began)
 
 	switch {
 	case copied.how == "" || original.Failure != "":
-	case original.Since.Before(c.began), isTouched && (isOld || !original.Exists()):
+	case original.Since.Before(c.began), isTouched, isDeleted:
 		c.damaged = append(c.damaged, copied)
 	case isOld:
 		c.doubtful = append(c.doubtful, copied)

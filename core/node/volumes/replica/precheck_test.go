@@ -5,8 +5,11 @@ import (
 	"os"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/volumedir/volumedirtest"
+	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/soak"
 )
 
@@ -54,8 +57,9 @@ func TestRoundsReportWhatTheyRepair(t *testing.T) {
 			p := newSettledPair(t)
 			volumedirtest.Age(t)
 			test.damage(p)
-			p.tree(0).Write("blue/busy", "new")
-			p.tree(0).Write("blue/sub/busy", "new")
+			for _, busy := range []string{"blue/busy", "blue/sub/busy"} {
+				must(t, os.WriteFile(p.tree(0).Path(busy), nil, 0o600))
+			}
 
 			p.wantOne(new(p.foundByRounds()), path, test.how, test.aside)
 			p.restartHolder()
@@ -64,6 +68,27 @@ func TestRoundsReportWhatTheyRepair(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRoundsReportWithoutReliableTimes(t *testing.T) {
+	soak.Only(t)
+	need.Root(t)
+	p := newPair(t, func() string {
+		dir := t.TempDir()
+		must(t, unix.Mount("tmpfs", dir, "tmpfs", 0, ""))
+		t.Cleanup(func() { must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
+		return dir
+	})
+	p.foundByRounds()
+
+	volumedirtest.Age(t)
+	p.whole().Write("two", "2223")
+	p.tree(0).Write("one", "new!")
+	p.wantOne(new(p.foundByRounds()), "two", "has other content", "2223")
+
+	volumedirtest.Age(t)
+	must(t, os.Remove(p.whole().Path("two")))
+	p.wantOne(new(p.foundByRounds()), "two", "is missing", "")
 }
 
 func TestChangesDuringARestartAreNoDamage(t *testing.T) {

@@ -108,7 +108,8 @@ func (h *holder) pullCaptured(ctx context.Context, asked *request, got *answer, 
 	}
 
 	if got.Mirrors != "" {
-		next.Rounds = map[string]volumedir.Round{next.Slot: {Origin: got.Origin, Began: got.Began, Ended: time.Now()}}
+		ended := h.cfg.Dir.ReplicaTime(next.Volumes)
+		next.Rounds = map[string]volumedir.Round{next.Slot: {Origin: got.Origin, Began: got.Began, Ended: ended}}
 		maps.Copy(next.Rounds, before.Rounds)
 	}
 	err = h.cfg.Dir.WriteHeld(&next)
@@ -199,11 +200,11 @@ func (h *holder) pullVolume(ctx context.Context, asked *request, whole string, n
 		return errors.Join(err, slots.Sync())
 	}
 
-	isDamaged, err := check.beforeWalk(ctx, asked.Volumes[asked.Volume], to)
+	mayBeDamaged, err := check.beforeWalk(ctx, asked.Volumes[asked.Volume], to, since.Time.IsZero())
 	if err != nil {
 		return err
 	}
-	if isDamaged {
+	if mayBeDamaged {
 		since = volumedir.Mark{}
 	}
 
