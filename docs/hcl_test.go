@@ -26,7 +26,7 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// schemas has the schemas of the bundled drivers and of the two example drivers in the guides.
+// schemas has the schemas of the bundled drivers and of the example drivers in the guides.
 type schemas map[string]core.Driver
 
 func (s schemas) Driver(kind core.DriverKind, name string) (core.Driver, bool) {
@@ -40,6 +40,10 @@ func bundled(t *testing.T) schemas {
 		"compute/greeter": {
 			Name: "greeter", Kind: core.DriverCompute,
 			Workload: []core.Attribute{{Name: "args", Type: []byte(`["list","string"]`)}},
+		},
+		"traffic/acme": {
+			Name: "acme", Kind: core.DriverTraffic,
+			Target: []core.Attribute{{Name: "url", Type: []byte(`"string"`)}, {Name: "token_file", Type: []byte(`"string"`)}},
 		},
 		"compute/example": {
 			Name: "example", Kind: core.DriverCompute, Target: []core.Attribute{{Name: "region", Type: []byte(`"string"`)}},

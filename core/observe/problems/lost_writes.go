@@ -52,7 +52,8 @@ func isAbandonedBy(v *state.View, m *core.VolumeMove) bool {
 
 func whereWritesAre(v *state.View, loss *core.VolumeLoss) string {
 	s, exists := state.VolumeSnapshots.Get(v, loss.Snapshot)
-	switch s = state.WithLoss(v, s); {
+	s = state.WithLoss(v, s)
+	switch {
 	case loss.Snapshot == "" || state.IsRemoved(v, loss.From):
 		return "they are only on the disk of " + loss.From + ", which was removed from the cluster"
 	case !exists || s.State == core.VolumeRemoving:
