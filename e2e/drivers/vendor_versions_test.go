@@ -204,7 +204,7 @@ func logMuch(v *vendorNode) {
 
 func deleteWithoutTarget(v *vendorNode) {
 	const giveUp = "instar target give-up compute/acme/local -node n1"
-	args := append(strings.Fields(giveUp)[1:], "-yes")
+	args := strings.Fields(giveUp + " -yes")[1:]
 	v.Must(v.apply("job", "acme", "")...)
 	v.Must(v.apply("db", "acme", "}\nvolume \"data\" {\npath = \"data\"")...)
 	v.Refuses("is healthy", args...)

@@ -70,7 +70,7 @@ func VerifyWith(f *File, trust audit.Trust, open func() (io.ReadCloser, error)) 
 	if err != nil {
 		return Result{}, err
 	}
-	if !v.Report.isComputable() {
+	if !v.isComputable() {
 		return v.Result, core.Errorf(core.CodeUnsupported,
 			"the report is of edition %d, this instar makes edition %d and cannot compute it again", v.Report.Edition, Edition).
 			WithHint("use the version that has made it: %s", v.Version)
@@ -93,7 +93,7 @@ func verify(f *File, trust audit.Trust) (*verification, error) {
 			WithHint("verify it with the version of instar that made it, or a newer one")
 	}
 	v.Result.Framework, v.Result.From, v.Result.To = v.Report.Framework, v.Report.From, v.Report.To
-	if !v.Report.isComputable() {
+	if !v.isComputable() {
 		v.Result.Edition = v.Report.Edition
 	}
 	for _, check := range []func() error{
@@ -136,7 +136,7 @@ func (v *verification) checkSignature(f *File, trust audit.Trust) error {
 		return errAltered("its signature is wrong: %v", err)
 	}
 	v.SignedBy = signed.Sigs[0].Name
-	if len(f.page) == 0 && v.Report.isComputable() { // the JSON format has no page: create it again
+	if len(f.page) == 0 && v.isComputable() { // the JSON format has no page: create it again
 		data, err := encode(v.Report)
 		if err != nil {
 			return err
@@ -298,7 +298,7 @@ func (v *verification) checkTables() error {
 			v.Sampled = append(v.Sampled, t.ID)
 		}
 	}
-	if !v.Report.isComputable() {
+	if !v.isComputable() {
 		return nil
 	}
 	framework, known := FrameworkOf(v.Report.Framework)

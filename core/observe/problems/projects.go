@@ -86,7 +86,8 @@ func mentions(spec *core.Spec, name string) bool {
 // healthyInstances returns the statuses of the healthy instances of the active revision.
 func healthyInstances(v *state.View, svc *core.Service) (statuses []core.InstanceStatus) {
 	for id, inst := range state.Instances.By(v, state.ByService, svc.Name) {
-		if status, _ := state.InstanceStatuses.Get(v, id); status.Healthy && !status.Completed && inst.Revision == svc.Active {
+		status, _ := state.InstanceStatuses.Get(v, id)
+		if status.Healthy && !status.Completed && inst.Revision == svc.Active {
 			statuses = append(statuses, status)
 		}
 	}

@@ -92,7 +92,6 @@ func (t *target) send(ctx context.Context, s *session, config json.RawMessage) e
 		if err == nil {
 			t.keepAccepted(config)
 		}
-
 	}
 	t.mu.Lock()
 	outdated := t.outdated

@@ -37,7 +37,7 @@ type Outside struct {
 	IsPartial bool `json:"is_partial,omitempty"`
 	// IsEmpty: Dir has no files, apart from those that keep an empty directory in Git.
 	IsEmpty bool `json:"is_empty,omitempty"`
-	// Hostname is that of a container, or the one in the names of the files. LastHostname is what an earlier plan has seen.
+	// Hostname is that of a container, or the one in the names of the files. LastHostname is what an earlier plan saw.
 	Hostname     string `json:"hostname,omitempty"`
 	LastHostname string `json:"last_hostname,omitempty"`
 }

@@ -112,7 +112,7 @@ func publishFromARange(t *testing.T, podman *dockertest.Engine, image string) {
 	}
 	group.Wait()
 	var addresses []string
-	for _, i := range made {
+	for _, i := range &made {
 		r.answers(i)
 		addresses = append(addresses, i.Addresses["http"])
 	}

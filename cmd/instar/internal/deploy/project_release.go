@@ -15,7 +15,7 @@ import (
 // sayVersions ends the release of a project: what each service runs now, and the command that takes the project back.
 func (u commands) sayVersions(c *cli.Context, api *client.Client, set *core.Set, plan *core.Plan) {
 	members := inReleaseOrder(set)
-	if len(members) == 0 || c.Context.Err() != nil {
+	if len(members) == 0 || c.Err() != nil {
 		return
 	}
 

@@ -55,7 +55,7 @@ func (p *precheck) afterRestart(ctx context.Context, mirrors string) error {
 }
 
 // beforeWalk looks for the damage that rsync sees without reading, such as a deleted file. It asks the source only if
-// something has changed in the directory since rsync last walked it. readsAll: the times of the source are not reliable,
+// something has changed in the directory since rsync last walked it. readsAll: the times of the source are unreliable,
 // so rsync compares all contents.
 func (p *precheck) beforeWalk(ctx context.Context, v core.VolumeName, dir string, readsAll bool,
 ) (mayBeDamaged bool, err error) {

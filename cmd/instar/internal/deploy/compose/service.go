@@ -65,7 +65,9 @@ func (c *converter) writeRestart(s *service) {
 		return
 	}
 
-	serves := func(b *block) bool { return strings.HasPrefix(b.head, "route ") || strings.HasPrefix(b.head, "health ") }
+	serves := func(b *block) bool {
+		return strings.HasPrefix(b.head, "route ") || strings.HasPrefix(b.head, "health ")
+	}
 	if s.mayEnd() && !slices.ContainsFunc(s.block.blocks, serves) {
 		s.block.flag("may_complete", true)
 		c.note(s.key("restart"), "if it exits with 0, it runs again only after a change or a reboot. After any other end "+
