@@ -295,6 +295,10 @@ func TestShutdownUnderAnOlderLeader(t *testing.T) {
 		t.Error("not all instances have moved")
 	}
 	harness.FailOn(t, n.Restart(tr.Ctx))
+	tr.Await(t, "the leader to hear the node again", func() bool {
+		v, err := tr.Nodes[leader].API.NodeView(tr.Ctx, tr.Names[at])
+		return err == nil && (v.Status == nil || v.Status.State == core.NodeReady) && v.Node.Shutdown == nil
+	})
 	tr.Must(t, leader, "service", "scale", "hello", "4")
 	if now := tr.Settled(t, leader, 4); !on(now, tr.Names[at]) {
 		t.Errorf("nothing is on %s, which has returned: %v", tr.Names[at], now)
