@@ -35,6 +35,7 @@ var explainedBy = map[string]string{
 	"files":    `\.(secrets|configs|volumes)`,
 	"resolves": `\.(networks|network_mode|links)`,
 	"answers":  `\.ports.*(no fixed port|first port of the range)`,
+	"fails":    `\.ports.*502`,
 }
 
 // Each fixture behaves as under Compose, or has a note about the difference, or its apply fails.
@@ -48,8 +49,8 @@ func TestFixturesOfCompose(t *testing.T) {
 	harness.LoadImage(t, j.engines[0], "shell:1", applets(), `CMD ["sh"]`)
 	server := append(applets(), harness.ImageFile("www/index.html", "page"),
 		harness.ImageFile("bin/curl", "#!/bin/sh\nexec wget -qO- \"$2\""))
-	harness.LoadImage(t, j.engines[0], "server:1", server, `CMD ["httpd", "-f", "-h", "/www"]`, "EXPOSE 80",
-		"STOPSIGNAL SIGKILL")
+	harness.LoadImage(t, j.engines[0], "server:1", server, "EXPOSE 80",
+		`CMD ["sh", "-c", "trap exit TERM; httpd -f -h /www & wait"]`)
 
 	var ports sync.Mutex
 	sideBySide(t, chooseFixtures(t), 4, func(t *testing.T, name string) {
@@ -122,6 +123,9 @@ func judgeFixture(t *testing.T, want, got, log string) (verdict string) {
 	case want == refused && got == refused:
 		return "neither starts it"
 	case want == refused:
+		if !strings.Contains(log, "will not work as it is:") && !strings.Contains(log, "not converted") {
+			t.Error("Compose refuses it, and instar has no note about that")
+		}
 		return "only instar starts it"
 	case got == refused:
 		return "the apply fails"

@@ -12,7 +12,8 @@ show() { docker inspect -f "$1" "$id"; }
 variables() { show '{{range .Config.Env}}{{println .}}{{end}}' | grep = | grep -v ^INSTAR_ | sort; }
 # Times and addresses differ from run to run.
 output() { docker logs "$id" 2>&1 | sed -E 's/[0-9]+\.[0-9]+/N/g' | sort; }
-answers() { for port; do status "$port/"; echo; done; }
+# answers [-v] prints the ports whose status is, or is not, that of a program that does not answer.
+answers() { for port in "${ports[@]}"; do echo "$port=$(status "$port/")"; done | grep -E "$@" '=(000|502)' || true; }
 
 for service in $services; do
   ids=$(containers "${service//_/-}" -a; containers "$service" -a)
@@ -34,5 +35,6 @@ for service in $services; do
   see "$service resolves" docker exec "$id" sh -c \
     'for name in $0; do busybox timeout 5 busybox nslookup -type=a $name 2>&1 | busybox grep -q ^Name || busybox grep -qw $name /etc/hosts && echo $name; done; true' "$running"
   mapfile -t ports < <(compose config "$service" | sed -nE 's/^ *published: "([0-9]+)"$/\1/p')
-  see "$service answers" answers "${ports[@]}"
+  see "$service answers" answers -v
+  see "$service fails" answers
 done

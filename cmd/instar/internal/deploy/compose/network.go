@@ -35,6 +35,7 @@ func (c *converter) hostNames(caller, s *service) (names []string) {
 		name, alias, _ := strings.Cut(link, ":")
 		if name == s.Name {
 			names = append(names, name, alias)
+			names = append(names, c.containerNames(s)...)
 		}
 	}
 	return slices.DeleteFunc(sortedSet(each(names, strings.ToLower)), func(name string) bool {
@@ -85,7 +86,10 @@ func (c *converter) isCalledAs(s *service, name string) bool {
 func (c *converter) writeNetwork(s *service) {
 	s.block.text("project", c.prefix)
 	switch s.NetworkMode {
-	case "", "bridge", "default":
+	case "":
+	case "bridge", "default":
+		c.note(s.key("network_mode"), "it is on the bridge of its project, not on the engine's default one. It knows its "+
+			"own names, and those of its links")
 	case "host":
 		s.isSingle = true
 		c.allow("allowed_networks", "host")
@@ -97,6 +101,11 @@ func (c *converter) writeNetwork(s *service) {
 		s.Scale = new(0)
 		c.noteBroken(s.key("network_mode"), "not converted: the container would have its own network, and would bypass "+
 			"a VPN of the other one. So count is 0. Call the other service by name instead of localhost, and set count")
+	}
+
+	isNamesake := func(other *service) bool { return other != s && other.ContainerName == s.ContainerName }
+	if other := first(c.services, isNamesake); other != nil && s.ContainerName != "" {
+		c.noteBroken(s.key("container_name"), "%s has this name, too, which Compose refuses. Rename one", other.Name)
 	}
 	if s.GetScale() > 1 {
 		c.noteHarmless(s.key(), "each of its names leads to all replicas, through one address")

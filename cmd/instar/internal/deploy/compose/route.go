@@ -140,7 +140,8 @@ func (c *converter) writePortRoute(s *service, at key, listen string, p *port) s
 	}
 	if p.isHTTP {
 		allowSlowAnswers(b)
-		c.note(at, `it is taken for plain HTTP, and requests get X-Forwarded headers. If it is not, set protocol = "tcp"`)
+		c.note(at, "it is taken for plain HTTP: requests get X-Forwarded headers, and 502 if the program does not answer. "+
+			`For another protocol, set protocol = "tcp"`)
 		return name
 	}
 	b.text("protocol", "tcp")
