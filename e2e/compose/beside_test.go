@@ -141,7 +141,8 @@ func (j *judge) compare(t *testing.T, name string, project *txtar.Archive) {
 	}
 
 	got, log := run("instar")
-	if want = withDifferences(want, parts["differs"]); got != want {
+	want = withDifferences(want, parts["differs"])
+	if got != want {
 		t.Errorf("under instar:\n%s\nwant:\n%s", got, want)
 	}
 	for text := range strings.Lines(parts["says"]) {
