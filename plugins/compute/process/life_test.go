@@ -310,7 +310,7 @@ func TestDestroyIsInterrupted(t *testing.T) {
 func TestUsage(t *testing.T) {
 	n := newNode(t)
 	busy := n.spec("/bin/sh", "-c", "while :; do :; done")
-	idle := n.spec("/bin/sleep", "3600")
+	idle := n.spec("/bin/sh", "-c", "dd if=/dev/zero bs=4M count=1 | sleep 3600") // dd keeps its buffer
 	n.create(busy)
 	n.create(idle)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -321,7 +321,7 @@ func TestUsage(t *testing.T) {
 		for _, s := range samples {
 			last[s.ID] = s
 		}
-		if last[busy.ID].CPUNanos > uint64(200*time.Millisecond) {
+		if last[busy.ID].CPUNanos > uint64(200*time.Millisecond) && last[idle.ID].Memory >= 2<<20 {
 			cancel()
 		}
 		return nil
@@ -329,7 +329,7 @@ func TestUsage(t *testing.T) {
 	if last[busy.ID].CPUNanos <= uint64(200*time.Millisecond) {
 		t.Fatalf("the busy instance used %+v: %v", last[busy.ID], err)
 	}
-	if idle := last[idle.ID]; idle.CPUNanos > uint64(150*time.Millisecond) || idle.Memory < 64<<10 ||
+	if idle := last[idle.ID]; idle.CPUNanos > uint64(150*time.Millisecond) || idle.Memory < 2<<20 ||
 		idle.Memory > 64<<20 {
 		t.Errorf("the idle instance used %+v", idle)
 	}
