@@ -159,6 +159,7 @@ const (
 	ProblemMember          ProblemCode = "member"
 	ProblemNodeCertificate ProblemCode = "node_certificate"
 	ProblemVersions        ProblemCode = "versions"
+	ProblemSettingsDiffer  ProblemCode = "settings_differ"
 	ProblemClock           ProblemCode = "clock"
 	ProblemFirewall        ProblemCode = "firewall"
 	ProblemDriver          ProblemCode = "driver"

@@ -107,6 +107,7 @@ const (
 	VerbNodeDown        Verb = "node.down"
 	VerbNodeDrain       Verb = "node.drain"
 	VerbNodeReady       Verb = "node.ready"
+	VerbNodeSettings    Verb = "node.settings"
 	VerbNodeStatus      Verb = "node.status"
 	VerbNodeUndrain     Verb = "node.undrain"
 	VerbNodeUnreachable Verb = "node.unreachable"
