@@ -36,6 +36,9 @@ type Instance struct {
 	// Interrupted: it must stop before a replacement serves, because it cannot leave a node that is drained, or its
 	// volumes are copied. Since level 8.
 	Interrupted bool `json:"interrupted,omitempty"`
+	// RollCall is when the leader last asked this member of an ensemble to repeat its probes, because a member is about
+	// to stop. Since level 12.
+	RollCall time.Time `json:"roll_call,omitzero"`
 }
 
 // RunsBeside reports whether it is a task that may run at the same time as the instances of its service. Then it lacks
@@ -150,6 +153,14 @@ type InstanceStatus struct {
 	Uncompared string `json:"uncompared,omitempty"`
 	// Obstacle says why its backend could not start an instance of its revision now.
 	Obstacle string `json:"obstacle,omitempty"`
+	// Ready and Primary are the results of the probes of EnsembleSpec. They count only while the instance is healthy.
+	Ready   bool `json:"ready,omitempty"`
+	Primary bool `json:"primary,omitempty"`
+	// NotReady is the failed ready probe, in words. ReadyUntil is when Ready last became false; zero: never.
+	NotReady   string    `json:"not_ready,omitempty"`
+	ReadyUntil time.Time `json:"ready_until,omitzero"`
+	// RollCall is the last Instance.RollCall after which the probes were repeated.
+	RollCall time.Time `json:"roll_call,omitzero"`
 }
 
 // Exit is the result of a task's command.

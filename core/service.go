@@ -129,6 +129,8 @@ type Spec struct {
 	MayComplete bool `json:"may_complete,omitempty"`
 	// LimitsOnly: Resources reserve nothing. Since level 12.
 	LimitsOnly bool `json:"limits_only,omitempty"`
+	// Ensemble is set if the service is a member of one. Since level 12.
+	Ensemble *EnsembleSpec `json:"ensemble,omitempty"`
 }
 
 // Reserved returns what a node must have free for one instance.

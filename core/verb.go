@@ -43,6 +43,7 @@ const (
 	VerbInstanceInterrupt    Verb = "instance.interrupt"
 	VerbInstanceRepave       Verb = "instance.repave"
 	VerbInstanceReplace      Verb = "instance.replace"
+	VerbInstanceRollCall     Verb = "instance.roll_call" // before a member of an ensemble stops
 	VerbInstanceStart        Verb = "instance.start"
 	VerbRouteRemove          Verb = "route.remove"
 	VerbRouteUpdate          Verb = "route.update"
