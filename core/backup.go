@@ -196,6 +196,8 @@ type BackupPart struct {
 	Revision int       `json:"revision,omitempty"` // that last wrote the data; 0: unknown
 	// Warnings name what a restore may not bring back as it was.
 	Warnings []string `json:"warnings,omitempty"`
+	// Behind is that of the VolumeSnapshot.
+	Behind bool `json:"behind,omitempty"`
 	// Unsaved is what its symbolic links lead to.
 	Unsaved []Unsaved `json:"unsaved,omitempty"`
 }

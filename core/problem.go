@@ -104,6 +104,13 @@ const (
 	ProblemSourceDiffers       ProblemCode = "source_differs"
 )
 
+// The problems of ensembles.
+const (
+	ProblemEnsembleNotReady  ProblemCode = "ensemble_not_ready"
+	ProblemEnsembleNoPrimary ProblemCode = "ensemble_no_primary"
+	ProblemEnsembleTogether  ProblemCode = "ensemble_together"
+)
+
 // The problems of traffic.
 const (
 	ProblemRouteFails   ProblemCode = "route_fails"

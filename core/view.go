@@ -107,6 +107,8 @@ type ServiceView struct {
 	Patching *Patching `json:"patching,omitempty"`
 	// Violations are the policies that the service violates.
 	Violations []PolicyViolation `json:"violations,omitempty"`
+	// Membership is set if the service is a member of an ensemble.
+	Membership *Membership `json:"membership,omitempty"`
 }
 
 // ScalingView is the automatic scaling of a service.

@@ -215,6 +215,8 @@ type VolumeSnapshot struct {
 	Abandoned bool `json:"abandoned,omitempty"`
 	// Purpose is empty before level 11; EffectivePurpose always has one.
 	Purpose SnapshotPurpose `json:"purpose,omitempty"`
+	// Behind: the service was a member of an ensemble, and not ready. Since level 12.
+	Behind bool `json:"behind,omitempty"`
 }
 
 // VolumeCopy is one volume in a snapshot.
@@ -274,6 +276,8 @@ type VolumeRestore struct {
 	Failure string      `json:"failure,omitempty"`
 	// Fetched is the name of the BackupTransfer that has brought the data. Snapshot names a backup then. Since level 10.
 	Fetched string `json:"fetched,omitempty"`
+	// Member is set if an ensemble is restored. Since level 12.
+	Member MemberRestore `json:"member,omitzero"`
 }
 
 // VolumeState is the state of a snapshot or a restore of volumes.
