@@ -43,7 +43,7 @@ func check(c *cli.Context) error {
 	findings, err := daemon.Check(c.Context, daemon.Config{
 		DataDir: file.DataDir, Node: file.Node, Volumes: file.Volumes, ReservedVolumes: file.ReservedVolumes,
 		PluginDirs: append(c.StringSlice("plugin-dir"), file.PluginDirs...), Listen: file.Listen, Metrics: file.Metrics,
-		Targets: targets(file), Membership: membership(file), Logger: hclog.NewNullLogger(),
+		Targets: targets(file), Pins: file.Pins, Membership: membership(file), Logger: hclog.NewNullLogger(),
 	})
 	if err != nil {
 		return err

@@ -35,7 +35,7 @@ func validate(c *cli.Context) error {
 		Version:    version,
 		PluginDirs: append(c.StringSlice("plugin-dir"), file.PluginDirs...), Socket: file.Socket, Listen: file.Listen,
 		Metrics: file.Metrics,
-		Targets: targets(file), Membership: membership(file), Logger: hclog.NewNullLogger(),
+		Targets: targets(file), Pins: file.Pins, Membership: membership(file), Logger: hclog.NewNullLogger(),
 	})
 	if err != nil {
 		return err

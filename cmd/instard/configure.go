@@ -60,7 +60,7 @@ func configure(c *cli.Context) (daemon.Config, error) {
 		PluginDirs: append(c.StringSlice("plugin-dir"), file.PluginDirs...), AutoLock: c.Bool("dev"),
 		Socket: or(c.String("socket"), file.Socket), Listen: or(c.String("api"), file.Listen),
 		Metrics: or(c.String("metrics"), file.Metrics),
-		Targets: targets(file), Logger: logger, LogTail: tail, Files: file.Files(),
+		Targets: targets(file), Pins: file.Pins, Logger: logger, LogTail: tail, Files: file.Files(),
 	}
 	config.SocketGroup = or(file.SocketGroup, os.Getenv(envSocketGroup))
 	config.StrictLoops = os.Getenv(envStrictLoops) != ""

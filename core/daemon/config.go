@@ -22,6 +22,7 @@ import (
 	"github.com/instarhq/instar/core/node/output/forward"
 	"github.com/instarhq/instar/core/observe/telemetry"
 	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
+	"github.com/instarhq/instar/core/platform/nodesettings"
 	"github.com/instarhq/instar/core/platform/scanner"
 )
 
@@ -75,6 +76,8 @@ type Config struct {
 
 	// Files has the content of the files of this configuration, by name, for backups.
 	Files map[string][]byte
+	// Pins are its driver blocks.
+	Pins []nodesettings.Pin
 
 	// Drills limits the drills that this node runs. Its Dir is optional.
 	Drills drill.Config

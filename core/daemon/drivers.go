@@ -32,6 +32,7 @@ const (
 func (d *Daemon) startDrivers(ctx context.Context) (err error) {
 	record := datadir.Node{
 		Node: d.cfg.Node, Cluster: d.store.ClusterID(), Generation: d.store.Generation(), PluginDirs: d.cfg.PluginDirs,
+		Pins: d.cfg.Pins,
 	}
 	config := d.dir.Host(&record)
 	config.AutoLock, config.Observer, config.Logger = d.cfg.AutoLock, d.telemetry, d.log
@@ -61,6 +62,7 @@ func (d *Daemon) startDrivers(ctx context.Context) (err error) {
 	if err != nil {
 		return errors.Join(err, d.host.Close())
 	}
+	d.keepConfiguration()
 	d.openTargets(ctx, record.Targets)
 	d.background("drivers", func(ctx context.Context) error { return d.keepDrivers(ctx, slow) })
 	return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/driverhost"
 	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
+	"github.com/instarhq/instar/core/platform/nodesettings"
 )
 
 // Validate checks a configuration, and writes nothing to its data directory: the values, and the targets' blocks with
@@ -41,12 +42,16 @@ func validateTargets(ctx context.Context, cfg Config) (_ []core.Driver, err erro
 		PluginDirs: cfg.PluginDirs, StateDir: filepath.Join(temp, "drivers"),
 		LockFile: filepath.Join(lockDir, lockfile.Name), AutoLock: cfg.AutoLock, TrustedDir: cfg.bundled,
 		Cluster: "validate", Node: cfg.Node, Generation: 1, Logger: cfg.Logger,
+		Pins: cfg.Pins, Settings: nodesettings.In(cfg.DataDir),
 	})
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, host.Close()) }()
 	found, problems := host.Discover(ctx)
+	if err := unusablePins(cfg.Pins, problems); err != nil {
+		return found, err
+	}
 	targets, err := configure(cfg.Targets, found)
 	if err != nil {
 		return found, err
@@ -62,6 +67,16 @@ func validateTargets(ctx context.Context, cfg Config) (_ []core.Driver, err erro
 		}
 	}
 	return found, errors.Join(refused...)
+}
+
+// unusablePins returns the problems of pinned drivers, also of those without a target.
+func unusablePins(pins []nodesettings.Pin, problems []driverhost.Problem) (all error) {
+	for _, p := range problems {
+		if slices.ContainsFunc(pins, func(pin nodesettings.Pin) bool { return pin.Place == p.Path }) {
+			all = errors.Join(all, fmt.Errorf("%s: %w", p.Path, p.Err))
+		}
+	}
+	return all
 }
 
 // missingDrivers returns the targets without an installed driver.

@@ -142,7 +142,7 @@ var outerRules = []Rule{
 			"core/platform/restic", "core/platform/backupindex",
 			// driver install and remove work on the local machine, with or without a daemon.
 			"core/platform/driverhost/lockfile", "core/platform/driverhost/description", "core/daemon/nodeconfig",
-			"core/platform/identity", "core/platform/identity/sso",
+			"core/platform/identity", "core/platform/identity/sso", "core/platform/nodesettings",
 			// driver new writes the .proto files, and driver verify runs the conformance suites.
 			"proto", "sdk/...",
 			// An uploaded folder has the same digest as on a node.

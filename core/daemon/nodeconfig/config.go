@@ -11,6 +11,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/identity/sso"
+	"github.com/instarhq/instar/core/platform/nodesettings"
 	"github.com/instarhq/instar/core/spec"
 )
 
@@ -46,11 +47,13 @@ type Config struct {
 	Targets         []Target // in the order of the file
 
 	Drills Drills
+	Pins   []nodesettings.Pin
 
 	SSO              *sso.Config // nil: no single sign-on
 	Certificate, Key string      // files for browsers at the API address
 
-	files map[string]*hcl.File
+	files   map[string]*hcl.File
+	sources map[string][]byte // the files as they were read
 }
 
 // ACME is an acme block. Without one Directory is that of Let's Encrypt.

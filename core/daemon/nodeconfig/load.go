@@ -3,6 +3,7 @@ package nodeconfig
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net"
 	"net/url"
 	"os"
@@ -28,15 +29,24 @@ func Load(path string) (*Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Config{files: map[string]*hcl.File{}}
-	var diags hcl.Diagnostics
-	var files []*hcl.File
+
+	sources := map[string][]byte{}
 	for _, name := range names {
-		src, err := readFile(name)
+		sources[name], err = readFile(name)
 		if err != nil {
 			return nil, err
 		}
-		file, more := spec.Parse(src, name)
+	}
+	return Parse(sources)
+}
+
+// Parse is Load for the contents of files, by name.
+func Parse(sources map[string][]byte) (*Config, error) {
+	c := &Config{files: map[string]*hcl.File{}, sources: sources}
+	var diags hcl.Diagnostics
+	var files []*hcl.File
+	for _, name := range slices.Sorted(maps.Keys(sources)) {
+		file, more := spec.Parse(sources[name], name)
 		diags = append(diags, more...)
 		c.files[name] = file
 		files = append(files, file)
@@ -53,8 +63,8 @@ func Load(path string) (*Config, error) {
 // Files returns the content of the files that were read, by their names without the directory.
 func (c *Config) Files() map[string][]byte {
 	files := map[string][]byte{}
-	for name, file := range c.files {
-		files[filepath.Base(name)] = file.Bytes
+	for name, source := range c.sources {
+		files[filepath.Base(name)] = source
 	}
 	return files
 }
@@ -146,7 +156,8 @@ func (c *Config) decode(body hcl.Body) hcl.Diagnostics {
 	c.ACME = acmeOf(&r)
 	diags := slices.Concat(c.checkPaths(body), c.checkACME(body), c.decodeSSO(r.SSO), c.decodeReserved(&r),
 		c.decodeCopies(r.Volumes), c.decodeDNS(r.ACME), c.decodeOutput(r.Output), c.decodeDrills(r.Drills))
-	diags = slices.Concat(diags, c.decodeMember(body, &r), c.decodeMaintenance(body, &r), c.decodeDerive(r.Derive))
+	diags = slices.Concat(diags, c.decodeMember(body, &r), c.decodeMaintenance(body, &r), c.decodeDerive(r.Derive),
+		c.decodePins(r.Drivers))
 	seen := map[string]hcl.Range{}
 	for _, group := range []struct {
 		kind    core.DriverKind

@@ -51,6 +51,9 @@ type root struct {
 	// The log of instard, which goes to standard error.
 	Log *logBlock `hcl:"log,block"`
 
+	// Pins the binary of a driver. It takes precedence over the plugin directories and `drivers.json`.
+	// `instar cluster configure -driver` writes the block, and sends the binary.
+	Drivers []driverBlock `hcl:"driver,block"`
 	// A target that runs instances. Its [driver](drivers.md#included-drivers) defines the attributes, and
 	// `instar driver docs DRIVER` prints them.
 	Compute []target `hcl:"compute,block"`
@@ -263,6 +266,15 @@ type logBlock struct {
 	Level string `hcl:"level,optional"`
 	// Writes each line as a JSON object.
 	JSON bool `hcl:"json,optional"`
+}
+
+type driverBlock struct {
+	Kind string `hcl:"kind,label"`
+	Name string `hcl:"name,label"`
+	// The digests of the binary, one for each architecture. The node runs the first one that it has as
+	// `settings/drivers/DIGEST/instar-KIND-NAME` in its data directory. Without one, only the driver's targets fail.
+	SHA256 []string  `hcl:"sha256"`
+	Range  hcl.Range `hcl:",def_range"`
 }
 
 type target struct {

@@ -19,6 +19,7 @@ import (
 	"github.com/instarhq/instar/core/audit"
 	"github.com/instarhq/instar/core/platform/driverhost"
 	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
+	"github.com/instarhq/instar/core/platform/nodesettings"
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
@@ -92,6 +93,8 @@ type Node struct {
 	Generation uint64   `json:"generation"`
 	PluginDirs []string `json:"plugin_dirs"`
 	Targets    []Target `json:"targets"`
+
+	Pins []nodesettings.Pin `json:"pins,omitempty"`
 }
 
 // Target is a driver that runs for the node.
@@ -203,7 +206,7 @@ func (d *Dir) HasStore() bool {
 func (d *Dir) Host(n *Node) driverhost.Config {
 	return driverhost.Config{
 		PluginDirs: n.PluginDirs, StateDir: d.File("drivers"), LockFile: d.File(lockfile.Name),
-		Cluster: n.Cluster, Node: n.Node, Generation: n.Generation,
+		Cluster: n.Cluster, Node: n.Node, Generation: n.Generation, Pins: n.Pins, Settings: nodesettings.In(d.File("")),
 	}
 }
 

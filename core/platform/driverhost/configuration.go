@@ -103,12 +103,14 @@ func (t *target) send(ctx context.Context, s *session, config json.RawMessage) e
 		strings.Join(unknown, ", "), strings.TrimPrefix(outdated, "the "), err)
 }
 
-// replaceUnfit replaces a process that does not know an attribute of the desired configuration, if another binary is
-// installed. It does not wait for the next check of the binary, because the target would be unhealthy until then. Its
-// results are those of upgraded.
+// replaceUnfit replaces a process that cannot take the desired configuration, if another binary is installed. It does
+// not wait for the next check of the binary, because the target would be unhealthy until then. A pin and a
+// configuration take effect together, too. Its results are those of upgraded.
 func (t *target) replaceUnfit(ctx context.Context, s *session) (*session, error) {
 	config, _ := t.wanted()
-	if _, unknown := t.fit(ctx, s, config); len(unknown) == 0 {
+	fitted, unknown := t.fit(ctx, s, config)
+	fits := len(unknown) == 0 && description.Check(s.desc.Target, fitted) == nil
+	if fits && !t.isPinned() {
 		return s, nil
 	}
 	return t.upgraded(ctx, s)

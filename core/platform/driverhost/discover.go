@@ -70,13 +70,16 @@ func (h *Host) Discover(ctx context.Context) ([]core.Driver, []Problem) {
 type file struct {
 	kind core.DriverKind
 	name string
-	path string
+	path string // or the place of its pin
 }
 
 // scan returns the binaries by kind and name. If several have the same name, the one in the first directory counts.
 func (h *Host) scan() ([]file, []Problem) {
 	var problems []Problem
 	seen := map[string]file{}
+	for _, pin := range h.cfg.Pins {
+		seen[binaryName(pin.Kind, pin.Name)] = file{pin.Kind, pin.Name, pin.Place}
+	}
 	for _, dir := range h.cfg.PluginDirs {
 		entries, err := os.ReadDir(dir)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -134,6 +137,10 @@ func checkExecutable(path string) error {
 
 // locate returns the binary of a driver and its digest.
 func (h *Host) locate(kind core.DriverKind, driver string) (image, error) {
+	if pin := h.pin(kind, driver); pin != nil {
+		return h.locatePinned(pin)
+	}
+
 	name := binaryName(kind, driver)
 	for _, dir := range h.cfg.PluginDirs {
 		path, err := filepath.Abs(filepath.Join(dir, name))
@@ -152,13 +159,13 @@ func (h *Host) locate(kind core.DriverKind, driver string) (image, error) {
 		WithHint("install the driver, or add its directory to the plugin directories")
 }
 
-// accepted is like locate, for a binary that will be launched: the lock file must have its digest.
+// accepted is like locate, for a binary that will be launched: a pin or the lock file must have its digest.
 func (h *Host) accepted(kind core.DriverKind, driver string) (image, error) {
 	img, err := h.locate(kind, driver)
 	if err != nil {
 		return image{}, err
 	}
-	if filepath.Dir(img.path) == h.cfg.TrustedDir {
+	if filepath.Dir(img.path) == h.cfg.TrustedDir || h.pin(kind, driver) != nil {
 		return img, nil
 	}
 	if h.cfg.AutoLock {

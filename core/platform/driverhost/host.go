@@ -16,6 +16,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
+	"github.com/instarhq/instar/core/platform/nodesettings"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -31,6 +32,9 @@ type Config struct {
 	Observer   Observer // nil: calls are not counted
 	Logger     hclog.Logger
 
+	// Pins take precedence over PluginDirs and LockFile. Settings has their binaries.
+	Pins     []nodesettings.Pin
+	Settings nodesettings.Dir
 	// TrustedDir has binaries that need no entry in the lock file; empty: none.
 	TrustedDir string
 	// Published returns the drivers of all nodes; nil: none.

@@ -117,6 +117,9 @@ func (t *target) rollbackHint(installed string) string {
 	if !ok {
 		return ""
 	}
+	if t.isPinned() {
+		return ". To roll back, restore the previous driver block with `instar cluster configure`"
+	}
 	return fmt.Sprintf(". To roll back, run on the node: instar driver install -upgrade -data-dir %s -dir %s %s",
 		filepath.Dir(t.host.cfg.LockFile), filepath.Dir(installed), kept.path)
 }

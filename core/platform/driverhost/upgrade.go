@@ -28,7 +28,10 @@ type upgradePlan struct {
 func (t *target) upgraded(ctx context.Context, s *session) (*session, error) {
 	img, err := t.host.locate(t.key.kind, t.key.driver)
 	if err != nil {
-		return s, nil //nolint:nilerr // a missing binary is being installed now, or the next launch reports it
+		if t.isPinned() {
+			t.setOutdated(fmt.Sprintf("version %s (%s) still runs, but %s", s.desc.Version, s.digest.Short(), sentence(err)))
+		}
+		return s, nil // a missing binary is being installed now, or the next launch reports it
 	}
 	if img.digest == s.digest {
 		t.setOutdated("")
@@ -83,7 +86,7 @@ func (k targetKey) takesOver() bool { return k.kind == core.DriverTraffic }
 // the new process replaces the old one. replace returns the current session. Until the end, the record names both
 // processes, so that the next daemon finds the right one after a crash.
 func (t *target) replace(ctx context.Context, old *session, img image) (*session, error) {
-	if err := t.host.lock.Check(img.path, img.digest); err != nil {
+	if err := t.host.checkAccepted(t.key.kind, t.key.driver, img); err != nil {
 		return old, err
 	}
 	if err := t.keepBinary(old); err != nil {
