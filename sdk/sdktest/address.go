@@ -29,7 +29,10 @@ func FreeAddress(t T) string {
 		if _, given := givenPorts.LoadOrStore(address, true); given {
 			continue
 		}
-		err := tryListen(address)
+		err := reserve(address)
+		if err == nil {
+			err = tryListen(address)
+		}
 		if errors.Is(err, syscall.EADDRINUSE) {
 			continue
 		}
@@ -40,6 +43,18 @@ func FreeAddress(t T) string {
 	}
 	t.Fatalf("no port of 127.0.0.1 from %d to %d is free", firstPort, lastPort)
 	return ""
+}
+
+// reserve keeps test programs that run side by side from getting the same address: only one process can have an
+// abstract socket of a name. Only Linux has those.
+func reserve(address string) error {
+	if runtime.GOOS != "linux" {
+		return nil
+	}
+
+	socket, err := net.Listen("unix", "@instar-test-"+address)
+	givenPorts.Store(address, socket) // or the garbage collector would close it
+	return err
 }
 
 // tryListen opens and closes a listener.

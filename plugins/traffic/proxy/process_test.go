@@ -122,8 +122,10 @@ func (p *process) awaitEnd(t *testing.T, what string) {
 }
 
 // Real processes: upgrade, SIGTERM and SIGKILL.
+//
+// No test that starts processes is parallel. Until a child executes its program, it has a copy of every socket, so the
+// listeners that other tests close would stay open.
 func TestProcesses(t *testing.T) {
-	t.Parallel()
 	binary, dir := program(t), t.TempDir()
 	route := sdk.Route{
 		ID: "web", Generation: 1, Listen: sdktest.FreeAddress(t), Protocol: sdk.ProtocolHTTP, Drain: parsePatience,
@@ -226,7 +228,6 @@ func cpu(t *testing.T, pid int) int {
 // Successors are killed at random points of the takeover. Afterwards a process must still serve, or the next one must
 // serve from the saved state.
 func TestKilledSuccessors(t *testing.T) {
-	t.Parallel()
 	binary, dir := program(t), t.TempDir()
 	current := start(t, binary, dir)
 	if err := current.Configure(t.Context(), configure(dir)); err != nil {

@@ -85,7 +85,6 @@ func TestMachineVanishes(t *testing.T) {
 		beforeAndAfter(t, strings.Split(addresses, " "))
 		return
 	}
-	t.Parallel()
 	need.Root(t)
 	hosts, err := lab.New(t.Context(), 3)
 	if err != nil {
