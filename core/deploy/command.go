@@ -84,8 +84,8 @@ type ServiceTx struct {
 	asked  *proposal
 }
 
-// UpdateService executes a command on one service, if the caller may change it. It writes the change that decide
-// returns together with the planner's next step.
+// UpdateService executes a command on one service, or on each member of an ensemble, if the caller may change it. It
+// writes the change that decide returns together with the planner's next step.
 func (e *Engine) UpdateService(
 	ctx context.Context, meta core.Meta, service string, decide func(*ServiceTx) (rollout.Change, error),
 ) (core.Applied, error) {
@@ -93,7 +93,7 @@ func (e *Engine) UpdateService(
 		return core.Applied{}, err
 	}
 	var verdicts []core.PolicyVerdict
-	applied, err := e.Execute(ctx, meta, func(tx *state.Tx) (core.Applied, error) {
+	update := func(tx *state.Tx, service string) (core.Applied, error) {
 		view, ok := planning.View(tx, service, tx.Seq())
 		if !ok {
 			return core.Applied{}, ErrNoService(service)
@@ -115,6 +115,10 @@ func (e *Engine) UpdateService(
 			applied.Rollouts = []string{r.ID()}
 		}
 		return applied, nil
+	}
+
+	applied, err := e.Execute(ctx, meta, func(tx *state.Tx) (core.Applied, error) {
+		return planning.ForEachNamed(tx, service, func(one string) (core.Applied, error) { return update(tx, one) })
 	})
 	applied.Policies = verdicts
 	return applied, err

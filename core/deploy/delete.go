@@ -20,7 +20,7 @@ func (e *Engine) Delete(ctx context.Context, meta core.Meta, service string) (co
 
 // DeleteAll deletes all of some services, or none.
 func (e *Engine) DeleteAll(ctx context.Context, meta core.Meta, services []string) (core.Applied, error) {
-	services = slices.Compact(slices.Sorted(slices.Values(services)))
+	services = slices.Sorted(slices.Values(state.ServicesNamed(e.state.View(), services...)))
 	for _, service := range services {
 		if err := identity.CallerOf(ctx).CheckScope(service); err != nil {
 			return core.Applied{}, err

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -63,7 +64,7 @@ func rebalance(r state.Reader, services []string, limit int, withVolumes bool) (
 	for _, name := range services {
 		svc, ok := state.Services.Get(r, name)
 		if !ok {
-			return out, ErrNoService(name)
+			return out, cmp.Or(state.CheckNotEnsemble(r, name), ErrNoService(name))
 		}
 		chosen[name] = svc
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
+	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
 )
@@ -31,7 +32,13 @@ func (e *Engine) Apply(
 // Rollback rolls a service back to revision to; 0: undoes the newest deploy. Before the end of a rollout's bake it is
 // an abort. If the revision is warm, the traffic has moved when Rollback returns.
 func (e *Engine) Rollback(ctx context.Context, meta core.Meta, service string, to int) (core.Applied, error) {
-	return e.UpdateService(ctx, meta, service, func(s *ServiceTx) (rollout.Change, error) { return s.Rollback(to) })
+	return e.UpdateService(ctx, meta, service, func(s *ServiceTx) (rollout.Change, error) {
+		goal, err := planning.RollbackGoal(s.Tx, service, s.View.Service.Name, to)
+		if err != nil {
+			return rollout.Change{}, err
+		}
+		return s.Rollback(goal)
+	})
 }
 
 // Scale changes the number of instances. It refuses services with automatic scaling, which would change the number
@@ -94,7 +101,7 @@ func (e *Engine) Restart(ctx context.Context, meta core.Meta, service string) (c
 		if s.View.Service.Deleting {
 			return refused("it is being deleted", "apply it again when it is deleted")
 		}
-		if id := CurrentRollout(s.Tx, service); id != "" {
+		if id := CurrentRollout(s.Tx, s.View.Service.Name); id != "" {
 			return refused(fmt.Sprintf("rollout %s is in progress, which creates new instances anyway", id),
 				fmt.Sprintf("follow it with `instar rollout watch %s`", id))
 		}

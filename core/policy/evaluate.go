@@ -20,7 +20,7 @@ func (s *Set) Evaluate(q *Question) []core.PolicyVerdict {
 	for _, i := range newInputs(q) {
 		for p := range s.policies {
 			if v, kept := s.policies[p].evaluate(i); !kept {
-				v.Exception = q.findException(v.Policy, v.Service)
+				v.Exception = q.findException(v.Policy, v.Service, i.service.declaredName())
 				verdicts = append(verdicts, v)
 			}
 		}
@@ -44,11 +44,11 @@ func Denied(verdicts []core.PolicyVerdict) []core.PolicyVerdict {
 
 // findException returns the id of the exception that lets a service break a policy now. If there are several, it
 // returns the one that ends last.
-func (q *Question) findException(policy, service string) string {
+func (q *Question) findException(policy string, names ...string) string {
 	var best *core.PolicyException
 	for i := range q.Exceptions {
 		e := &q.Exceptions[i]
-		if e.Policy != policy || e.Service != service || q.Now.Before(e.Since) || !q.Now.Before(e.Until) {
+		if e.Policy != policy || !slices.Contains(names, e.Service) || q.Now.Before(e.Since) || !q.Now.Before(e.Until) {
 			continue
 		}
 		if best == nil || e.Until.After(best.Until) || e.Until.Equal(best.Until) && e.ID < best.ID {
@@ -59,6 +59,14 @@ func (q *Question) findException(policy, service string) string {
 		return ""
 	}
 	return best.ID
+}
+
+// declaredName returns the name of a member's ensemble, so that a service escapes no policy by becoming one.
+func (s *Service) declaredName() string {
+	if e := s.Declared.Spec.Ensemble; e != nil {
+		return e.Name
+	}
+	return s.Name
 }
 
 // input has the values of the variables for the evaluation of one service.
@@ -79,10 +87,11 @@ func newInputs(q *Question) []*input {
 		s := &q.Services[i]
 		one := &input{
 			Question: q, service: s, nodes: all, now: types.Timestamp{Time: q.Now.UTC()},
-			declared: serviceKind.of(&stateSource{&s.Declared, s.Name}), previous: types.NullValue, change: types.NullValue,
+			declared: serviceKind.of(&stateSource{&s.Declared, s.declaredName()}),
+			previous: types.NullValue, change: types.NullValue,
 		}
 		if s.Previous != nil {
-			one.previous = serviceKind.of(&stateSource{s.Previous, s.Name})
+			one.previous = serviceKind.of(&stateSource{s.Previous, s.declaredName()})
 		}
 		if q.Change != nil {
 			one.change = changeKind.of(&changeSource{q.Change, s.Differences})

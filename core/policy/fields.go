@@ -222,7 +222,7 @@ var (
 		texts("values", "that it is compared with", func(c *core.Constraint) []string { return c.Values }),
 	)
 	serviceKind = known.define("service", "A service as it is declared and pinned.",
-		text("name", "", func(s *stateSource) string { return s.name }),
+		text("name", "for a member, that of its ensemble", func(s *stateSource) string { return s.name }),
 		number("count", "the desired number of instances", func(s *stateSource) int { return s.Count }),
 		number("revision", "0 for a revision that the change makes", func(s *stateSource) int { return s.Revision }),
 		part("artifact", "", artifactKind, func(s *stateSource) *core.Artifact { return &s.Spec.Artifact }),

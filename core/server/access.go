@@ -14,6 +14,7 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/rights"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/platform/ratelimit"
 	"github.com/instarhq/instar/core/server/route"
@@ -63,7 +64,7 @@ func (s *server) access(next http.Handler) http.Handler {
 			s.writeRefusal(ctx, w, err)
 			return
 		}
-		ctx, done := s.endWhenDenied(ctx, r, &found.Operation)
+		ctx, done := s.endWhenDenied(rights.WithMembers(ctx, s.State), r, &found.Operation)
 		defer done()
 		next.ServeHTTP(w, r.WithContext(ctx))
 	})
@@ -90,7 +91,8 @@ func checkPastAccess(c identity.Caller, r *http.Request) error {
 // enforceScope is the middleware of all operations. It runs on the node that answers, after the check of the role.
 func (s *server) enforceScope(ctx huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(ctx)
-	err := route.RequestOf(ctx.Context()).Operation.CheckScope(r)
+	operation := &route.RequestOf(ctx.Context()).Operation
+	err := cmp.Or(operation.CheckScope(r), operation.CheckEnsembles(r))
 	if err != nil {
 		s.writeRefusal(ctx.Context(), w, err)
 		return

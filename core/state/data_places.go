@@ -22,7 +22,7 @@ func DataOf(r Reader, service string, measured []core.VolumeReplicaView, now tim
 		}
 		if taken, has := repository.Saved[vol.ID()]; has {
 			data.Places = addVolume(data.Places, vol.Name, core.DataPlace{
-				Kind: core.DataBackup, Taken: taken, Command: "instar backup restore " + service,
+				Kind: core.DataBackup, Taken: taken, Command: "instar backup restore " + DeclaredName(r, service),
 			})
 		}
 	}
@@ -98,7 +98,7 @@ func snapshotPlaces(r Reader, service string) (places []core.DataPlace) {
 			p.Kind = core.DataSetAside
 		}
 		if p.Trouble == "" {
-			p.Command = "instar volume restore " + service + " " + s.Name
+			p.Command = "instar volume restore " + DeclaredName(r, service) + " " + s.Name
 		}
 
 		for _, c := range s.Volumes {

@@ -97,7 +97,7 @@ func (r *run) confirmData(ctx context.Context, s *drill.Service, ofClient error)
 	for _, id := range s.Data {
 		vol, _ := state.Volumes.Get(v, id)
 		for _, job := range state.BackupJobs.All(v) {
-			if job.Service == vol.Service && job.Failure != "" {
+			if job.Service != "" && state.IsNamed(v, vol.Service, job.Service) && job.Failure != "" {
 				return errors.New(job.Failure)
 			}
 		}

@@ -102,6 +102,9 @@ func (r *run) observe(ctx context.Context, s *start, all map[string]*start) {
 	v := r.State.View()
 	svc, _ := state.Services.Get(v, s.Service.Service)
 	status := currentInstance(v, &svc)
+	if lag := state.WhyMemberLags(v, svc.Name); status.Healthy && lag != "" {
+		status.Healthy, status.Unhealthy = false, lag
+	}
 	if status.Healthy {
 		age := time.Since(status.HealthySince)
 		isSteady := len(s.Spec.Health) > 0 || age > uncheckedFor

@@ -1,6 +1,7 @@
 package planning
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -97,6 +98,7 @@ func readData(r state.Reader, v *rollout.View) (data rollout.Data) {
 	}
 	move, _ := state.VolumeMoveOf(r, name)
 	data.Busy, data.Moves = state.VolumesBusy(r, name), move.IsSwitching() && len(move.With) > 0
+	data.Busy = cmp.Or(data.Busy, state.HeldByRestore(r, name))
 	data.Filling = state.IsBeingFilled(r, name)
 	return data
 }

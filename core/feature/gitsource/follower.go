@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/rights"
 	"github.com/instarhq/instar/core/platform/cause"
 	"github.com/instarhq/instar/core/platform/git"
 	"github.com/instarhq/instar/core/platform/git/forge"
@@ -161,9 +162,10 @@ func (f *follower) runRound(ctx context.Context, round func(context.Context) err
 			err = errors.New("internal error; the log of the leader has the cause")
 		}
 	}()
-	return round(identity.WithCaller(ctx, identity.Caller{
+	ctx = identity.WithCaller(ctx, identity.Caller{
 		Principal: f.source.Principal(), Role: core.AccessDeployer, Services: f.source.Spec.Services,
-	}))
+	})
+	return round(rights.WithMembers(ctx, f.State))
 }
 
 func (f *follower) status() core.SourceStatus {

@@ -51,6 +51,9 @@ func (f *Feature) Decide(ctx context.Context, meta core.Meta, t core.Triage) (co
 	if err := mayDecide(ctx, t.Service); err != nil {
 		return core.TriageMade{}, err
 	}
+	if err := state.CheckNotEnsemble(f.State.View(), t.Service); err != nil {
+		return core.TriageMade{}, err
+	}
 	var out core.TriageMade
 	t.Reason = meta.Reason
 	if err := checkTriage(&t, f.Now()); err != nil {

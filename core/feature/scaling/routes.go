@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/deploy/rights"
 	"github.com/instarhq/instar/core/scale"
 	"github.com/instarhq/instar/core/server/route"
 	"github.com/instarhq/instar/core/spec"
@@ -134,7 +134,7 @@ func (a API) simulate(ctx context.Context, in *simulateInput) (scale.Simulation,
 	if err != nil {
 		return scale.Simulation{}, err
 	}
-	err = deploy.CheckQueries(ctx, v, &core.Declared{Name: svc.Name, Scale: &declared})
+	err = rights.CheckQueries(ctx, v, &core.Declared{Name: svc.Name, Scale: &declared})
 	if err != nil {
 		return scale.Simulation{}, err
 	}

@@ -17,7 +17,12 @@ func (f *Feature) RestoreVolumes(
 	ctx context.Context, meta core.Meta, service, snapshot string, names []string,
 ) (core.VolumeRestore, error) {
 	var restore core.VolumeRestore
-	receipt, err := f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
+	receipt, err := f.Engine.Update(ctx, meta, func(tx *state.Tx) (err error) {
+		if e := state.EnsembleNamed(tx, service); e != nil {
+			restore, err = f.restoreEnsembleSnapshot(tx, meta, e, snapshot, names)
+			return err
+		}
+
 		if err := checkCanRestore(tx, service); err != nil {
 			return err
 		}
@@ -25,6 +30,10 @@ func (f *Feature) RestoreVolumes(
 		if err != nil {
 			return err
 		}
+		if err := state.CheckRestoresAlone(tx, service, "instar volume restore %s "+from.Name); err != nil {
+			return err
+		}
+
 		restore, _, err = f.restoreTo(tx, meta, &from, names, nil)
 		if err != nil {
 			return err
@@ -150,6 +159,12 @@ func (f *Feature) RollbackWithData(ctx context.Context, meta core.Meta, service 
 	applied, err := f.Engine.UpdateService(ctx, meta, service, func(s *deploy.ServiceTx) (rollout.Change, error) {
 		tx, view := s.Tx, s.View
 		restore = core.VolumeRestore{}
+		if e := state.EnsembleOf(tx, view.Service.Name); e != nil {
+			return rollout.Change{}, core.Errorf(core.CodeConflict,
+				"the members of %s roll back in turn, so replication would undo each restore", e.Name).
+				WithHint("`instar rollback %s`, then `instar volume restore %[1]s SNAPSHOT`", e.Name)
+		}
+
 		c, err := s.Rollback(to)
 		if err != nil {
 			return c, err

@@ -13,21 +13,33 @@ import (
 )
 
 // SaveVolumes requests a snapshot of volumes of a service; without names, of all. core.SnapshotWay describes how the
-// writes of its instance are stopped.
+// writes of its instance are stopped. The members of an ensemble get snapshots with one name; the first is returned.
 func (f *Feature) SaveVolumes(
 	ctx context.Context, meta core.Meta, service string, names []string,
 ) (core.VolumeSnapshot, error) {
 	var s core.VolumeSnapshot
 	receipt, err := f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
-		if err := checkVolumesIdle(tx, service); err != nil {
-			return err
+		services := state.ServicesNamed(tx, service)
+		named := f.withOneName(tx, services)
+		s = core.VolumeSnapshot{}
+		for _, one := range slices.Backward(services) {
+			if m := state.MembershipOf(tx, one); one != service && m.Node == "" {
+				continue // it has no data yet
+			}
+			if err := checkVolumesIdle(tx, one); err != nil {
+				return err
+			}
+			planned, err := named.planSnapshot(tx, meta, one, names)
+			if err != nil {
+				return err
+			}
+			s = planned
+			state.VolumeSnapshots.Put(tx, s.ID(), s)
 		}
-		planned, err := f.planSnapshot(tx, meta, service, names)
-		if err != nil {
-			return err
+
+		if s.Name == "" {
+			return errNothingToSave(tx, service)
 		}
-		s = planned
-		state.VolumeSnapshots.Put(tx, s.ID(), s)
 		return nil
 	})
 	if err == nil && receipt.Replayed {
@@ -162,6 +174,9 @@ func (f *Feature) newVolumeSnapshot(
 	if meta.Principal == loop.Principal {
 		s.Purpose = core.PurposeSchedule
 	}
+	if m := state.MembershipOf(r, service); m != nil {
+		s.Behind = !m.Ready
+	}
 
 	s.Name = freeSnapshotName(r, service, now)
 	for i := range vols {
@@ -170,10 +185,12 @@ func (f *Feature) newVolumeSnapshot(
 	return s
 }
 
+func snapshotName(at time.Time) string { return strings.ToLower(at.Format("20060102T150405Z")) }
+
 // freeSnapshotName returns the name of a time, or of the next second that no snapshot of the service has.
 func freeSnapshotName(r state.Reader, service string, at time.Time) string {
 	for ; ; at = at.Add(time.Second) {
-		name := strings.ToLower(at.Format("20060102T150405Z"))
+		name := snapshotName(at)
 		if state.VolumeSnapshots.Seq(r, core.VolumeSnapshotID(service, name)) == 0 {
 			return name
 		}
@@ -186,21 +203,28 @@ func (f *Feature) RemoveVolumeSnapshot(
 	ctx context.Context, meta core.Meta, service, name string,
 ) (core.Applied, error) {
 	receipt, err := f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
-		s, err := findVolumeSnapshot(tx, service, name)
-		if err != nil {
-			return err
+		_, missing := findVolumeSnapshot(tx, service, name)
+		owners := []string{service}
+		if missing != nil { // a deleted service may have left one under the name of an ensemble
+			owners = state.ServicesNamed(tx, service)
 		}
-		restore, isUsed := state.RestoreUsing(tx, &s)
-		switch {
-		case s.State == core.VolumeRemoving:
-			return nil
-		case isUsed:
-			return core.Errorf(core.CodeConflict, "the data of %s is being put back to snapshot %s",
-				restore.Service, restore.Snapshot).WithObject(core.KindVolumeSnapshot, s.ID())
+
+		for _, owner := range owners {
+			s, exists := state.VolumeSnapshots.Get(tx, core.VolumeSnapshotID(owner, name))
+			switch restore, isUsed := state.RestoreUsing(tx, &s); {
+			case !exists:
+				continue
+			case s.State == core.VolumeRemoving:
+			case isUsed:
+				return core.Errorf(core.CodeConflict, "the data of %s is being put back to snapshot %s",
+					restore.Service, restore.Snapshot).WithObject(core.KindVolumeSnapshot, s.ID())
+			default:
+				s.State = core.VolumeRemoving
+				state.VolumeSnapshots.Put(tx, s.ID(), s)
+			}
+			missing = nil
 		}
-		s.State = core.VolumeRemoving
-		state.VolumeSnapshots.Put(tx, s.ID(), s)
-		return nil
+		return missing
 	})
 	return core.Applied{Receipt: receipt}, err
 }

@@ -59,7 +59,8 @@ func (c *controller) dueServices(due loop.Due) map[string]bool {
 	}
 	for service := range all {
 		// a job may wait for any service or task of its group
-		if move, _ := state.VolumeMoves.Get(view, service); move.IsResuming() || state.HasVolumeJob(view, service) {
+		hasJob := state.HasVolumeJob(view, service) || state.HeldByRestore(view, service) != ""
+		if move, _ := state.VolumeMoves.Get(view, service); move.IsResuming() || hasJob {
 			names[service] = true
 		}
 	}

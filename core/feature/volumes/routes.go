@@ -101,7 +101,7 @@ func (f *Feature) volumeSnapshotRoutes() []route.Route {
 		route.JSON(route.Operation{
 			ID: "list-volume-snapshots", Path: "GET /v1/volume-snapshots",
 			Summary: "Snapshots of volumes",
-			Roles:   route.Everyone, Scope: route.EachItem,
+			Roles:   route.Everyone, Scope: route.EachItem, Ensembles: true,
 			Shows: []core.Kind{core.KindVolumeSnapshot, core.KindVolumeRestore, core.KindVolumeStatus},
 		}, f.listVolumeSnapshots),
 		route.JSON(route.Operation{
@@ -116,14 +116,14 @@ func (f *Feature) volumeSnapshotRoutes() []route.Route {
 		route.Write(route.Operation{
 			ID: "save-volumes", Path: "POST /v1/services/{service}/volume-snapshots",
 			Summary: "Take a snapshot of volumes",
-			Roles:   route.Deployers, Scope: route.PathService, Verb: core.VerbVolumeSnapshot,
+			Roles:   route.Deployers, Scope: route.PathService, Verb: core.VerbVolumeSnapshot, Ensembles: true,
 		}, func(ctx context.Context, meta core.Meta, in *saveVolumesInput) (core.VolumeSnapshot, error) {
 			return f.SaveVolumes(ctx, meta, in.Service, in.Body.Volumes)
 		}),
 		route.Write(route.Operation{
 			ID: "remove-volume-snapshot", Path: "DELETE /v1/services/{service}/volume-snapshots/{snapshot}",
 			Summary: "Delete a snapshot of volumes",
-			Roles:   route.Operators, Scope: route.PathService, Verb: core.VerbVolumeSnapshotRemove,
+			Roles:   route.Operators, Scope: route.PathService, Verb: core.VerbVolumeSnapshotRemove, Ensembles: true,
 			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *removeVolumeSnapshotInput) (core.Applied, error) {
 			return f.RemoveVolumeSnapshot(ctx, meta, in.Service, in.Snapshot)
@@ -131,7 +131,7 @@ func (f *Feature) volumeSnapshotRoutes() []route.Route {
 		route.Write(route.Operation{
 			ID: "restore-volumes", Path: "POST /v1/services/{service}/volume-snapshots/{snapshot}/restore",
 			Summary: "Put volumes back to a snapshot",
-			Roles:   route.Deployers, Scope: route.PathService, Verb: core.VerbVolumeRestore,
+			Roles:   route.Deployers, Scope: route.PathService, Verb: core.VerbVolumeRestore, Ensembles: true,
 		}, func(ctx context.Context, meta core.Meta, in *restoreVolumesInput) (core.VolumeRestore, error) {
 			return f.RestoreVolumes(ctx, meta, in.Service, in.Snapshot, in.Body.Volumes)
 		}),
@@ -258,10 +258,7 @@ func (f *Feature) listVolumeSnapshots(
 	ctx context.Context, in *listVolumeSnapshotsInput,
 ) (core.Page[core.VolumeSnapshot], error) {
 	v := f.State.View()
-	all := state.VolumeSnapshots.All(v)
-	if in.Service != "" {
-		all = state.VolumeSnapshots.By(v, state.ByService, in.Service)
-	}
+	all := state.OfNamed(v, state.VolumeSnapshots, in.Service)
 	page := route.Page(ctx, in.ListInput, v.Seq(), all)
 	for i := range page.Items {
 		page.Items[i] = state.WithLoss(v, page.Items[i])

@@ -29,6 +29,9 @@ func (s *step) run() {
 	if there && !restore.State.Over() {
 		s.advanceRestore(&restore)
 	}
+	if restore.Member.Held {
+		s.advanceMembers(&restore)
+	}
 	s.prune(all)
 	move, _ := state.VolumeMoves.Get(s.tx, s.service)
 	s.advanceMove(&move)
@@ -107,8 +110,13 @@ func (s *step) endVolumeSnapshot(v *core.VolumeSnapshot, how core.VolumeState, w
 	s.putVolumeSnapshot(v, stateVerbs[how], why)
 }
 
-// obsoleteReason returns why the snapshot of a rollout is not needed any more; empty: it is needed.
+// obsoleteReason returns why the snapshot of a rollout or an ensemble's restore is not needed any more; empty: it is.
 func (s *step) obsoleteReason(v *core.VolumeSnapshot) string {
+	restore, _ := state.VolumeRestores.Get(s.tx, s.service)
+	if restore.Member.Ensemble != "" && restore.Saved == v.Name && restore.State == core.VolumeFailed {
+		return restore.Failure
+	}
+
 	r, there := state.Rollouts.Get(s.tx, v.Rollout)
 	if v.Rollout == "" || there && r.Phase < core.RolloutSwitching {
 		return ""
@@ -121,7 +129,8 @@ func (s *step) advanceRestore(r *core.VolumeRestore) {
 	before := *r
 	reason := ""
 	// Once the node replaces the data, only it knows which data the volumes have. So that step waits for its return.
-	if why := state.WhyUnavailable(s.tx, r.Node, core.NodeDown); why != "" && r.State != core.VolumeRestoring {
+	needsNode := r.State != core.VolumeRestoring && r.Node != ""
+	if why := state.WhyUnavailable(s.tx, r.Node, core.NodeDown); why != "" && needsNode {
 		state.VolumeStatuses.Delete(s.tx, core.VolumeStatusID(r.Node, s.service, r.Name))
 		r.State, r.Failure = core.VolumeFailed, why
 	}
@@ -132,6 +141,7 @@ func (s *step) advanceRestore(r *core.VolumeRestore) {
 		case r.Saved != "" && (!there || saved.State == core.VolumeFailed):
 			r.State, r.Failure = core.VolumeFailed, fmt.Sprintf("the data that it would replace is not saved: %s", saved.Failure)
 		case r.Saved != "" && saved.State != core.VolumeSaved:
+		case r.Member.Held: // see advanceMembers
 		case s.freeData(r.Has, "its data goes back to snapshot "+state.VolumeSnapshotName(r)):
 			r.State, reason = core.VolumeRestoring, "no instance uses the data"
 		}

@@ -43,6 +43,10 @@ func (s *step) stopUsers(users []state.DataUser, why string) {
 // freeData reports whether no instance uses the selected volumes. Otherwise it requests the replacement of their users;
 // the new instances wait for the snapshot or restore.
 func (s *step) freeData(selects func(volume string) bool, why string) bool {
+	if restore, _ := state.VolumeRestores.Get(s.tx, s.service); restore.Member.Held && restore.IsActive() {
+		return s.freeMembers(&restore)
+	}
+
 	users := state.Started(state.DataUsers(s.tx, s.service, selects))
 	svc, exists := state.Services.Get(s.tx, s.service)
 	switch {

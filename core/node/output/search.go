@@ -29,12 +29,18 @@ var errNoAnswer = errors.New("it does not answer")
 func (s *Source) Search(ctx context.Context, search core.LogSearch, entry func(core.LogEntry) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	parts := []archive.Part{{Entries: s.Archive.Search(ctx, search)}}
-	for node := range state.Nodes.All(s.State.View()) {
-		if node != s.Node && s.Mesh != nil {
-			parts = append(parts, archive.Part{Entries: s.startSearch(ctx, node, search)})
+
+	var parts []archive.Part
+	for _, service := range state.ServicesNamed(s.State.View(), search.Service) {
+		search.Service = service
+		parts = append(parts, archive.Part{Entries: s.Archive.Search(ctx, search)})
+		for node := range state.Nodes.All(s.State.View()) {
+			if node != s.Node && s.Mesh != nil {
+				parts = append(parts, archive.Part{Entries: s.startSearch(ctx, node, search)})
+			}
 		}
 	}
+
 	for next := range archive.Tail(archive.Merge(parts), search.Tail) {
 		if err := entry(next); err != nil {
 			return err

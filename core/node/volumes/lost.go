@@ -40,6 +40,12 @@ func (n *Node) checkVolumeData(ctx context.Context, view *state.View, vol *core.
 }
 
 func remedyForLoss(view *state.View, vol *core.Volume) string {
+	if e := state.EnsembleOf(view, vol.Service); e != nil {
+		return fmt.Sprintf("Mount its disk. If other members have the data, start it empty: `instar service scale %s 0 "+
+			"-wait`, `instar volume remove %s`, `instar service scale %[1]s 1`. Otherwise restore all of %[3]s",
+			vol.Service, vol.ID(), e.Name)
+	}
+
 	data := state.DataOf(view, vol.Service, nil, time.Time{}).Of(vol.Name)
 	remedy := "Mount its disk, or copy the data there"
 	if advice := data.Advice(); advice != "" {

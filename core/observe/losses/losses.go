@@ -45,7 +45,7 @@ func Check(f *Facts) (out []core.Risk) {
 		node := m.Member.Name
 		l := &loss{Facts: f, node: node, endsQuorum: m.Reachable && m.Voter && status.Tolerates <= 0}
 		found := slices.Concat(l.ofQuorum(&m), ofTraffic(v, status, node), l.ofServices(), l.ofTargets(),
-			ofArtifacts(v, status, node))
+			l.ofEnsembles(), ofArtifacts(v, status, node))
 		switch {
 		case len(found) > 0:
 		case status.Leader == "":
@@ -135,6 +135,7 @@ func (l *loss) ofServices() (out []core.Risk) {
 			"add a node, or change the service's resources or constraints",
 			"an instance of service %s would not be replaced: %s", name, why)...)
 	}
+	maps.DeleteFunc(found, func(name string, _ []core.Risk) bool { return state.EnsembleOf(v, name) != nil })
 	for _, name := range slices.Sorted(maps.Keys(found)) {
 		for _, risk := range found[name] {
 			risk.Service = name

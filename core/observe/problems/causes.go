@@ -84,6 +84,10 @@ func (c causes) serviceCauseOf(r *core.Risk) *core.Risk {
 				return other
 			}
 		}
+	case r.Code == core.ProblemEnsembleNotReady:
+		if i := slices.IndexFunc(c.ofService[r.Service], c.isDown); i >= 0 {
+			return c.ofService[r.Service][i]
+		}
 	case r.Code == core.ProblemDataSetAside:
 		snapshot, _ := state.VolumeSnapshots.Get(c.view, r.Subject)
 		for _, other := range c.ofService[r.Service] {
@@ -146,7 +150,7 @@ func (c causes) followsLossOf(r *core.Risk, node string) bool {
 	case core.ProblemNotServing:
 		return c.needs(r.Service, node) || c.hasFailedOver(r.Service, node) && hasJustMoved(c.view, r.Service, c.now)
 	case core.ProblemFailover, core.ProblemWaitsForNode, core.ProblemInstanceUnreachable, core.ProblemNoRoom,
-		core.ProblemMetricsUnread:
+		core.ProblemMetricsUnread, core.ProblemEnsembleNotReady:
 		return c.needs(r.Service, node)
 	}
 	return false

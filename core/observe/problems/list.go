@@ -64,6 +64,7 @@ func (f *Finder) ListWith(ctx context.Context, v *state.View, members *core.Clus
 		l.others = slices.Concat(f.clockRisk(), f.inState(v), certificateFileRisks(v, reports, f.Now()),
 			requestRisks(v, reports, l.now), artifactRisks(v, reports), unmeasuredRisks(v, reports), unread)
 		l.others = append(l.others, unexplainedRisks(v, l.others, f.Steady())...)
+		l.others = append(l.others, ensembleRisks(v, f.Steady())...) // they explain no outage
 	}
 	addSince(v, l.shared)
 	addSince(v, l.others)
@@ -106,8 +107,20 @@ func (f *Finder) inState(v *state.View) []core.Risk {
 	)
 }
 
-// Affecting keeps the problems of a service, and of what it needs: a leader, its nodes, certificates and secrets.
-func Affecting(v *state.View, svc *core.Service, risks []core.Risk) []core.Risk {
+// Affecting keeps the problems of some services, and of what they need: a leader, nodes, certificates and secrets.
+func Affecting(v *state.View, services []string, risks []core.Risk) []core.Risk {
+	var tests []func(*core.Risk) bool
+	for _, name := range services {
+		svc, _ := state.Services.Get(v, name)
+		tests = append(tests, affects(v, &svc))
+	}
+	return keepWithCauses(risks, func(r *core.Risk) bool {
+		return slices.ContainsFunc(tests, func(passes func(*core.Risk) bool) bool { return passes(r) })
+	})
+}
+
+// affects returns a test for the problems that affect a service.
+func affects(v *state.View, svc *core.Service) func(*core.Risk) bool {
 	nodes := slices.Clone(svc.Backoff.AvoidedNodes())
 	for _, inst := range state.Instances.By(v, state.ByService, svc.Name) {
 		nodes = append(nodes, inst.Node)
@@ -116,10 +129,10 @@ func Affecting(v *state.View, svc *core.Service, risks []core.Risk) []core.Risk 
 		nodes = append(nodes, vol.Node)
 	}
 	spec := activeSpec(v, svc)
-	affects := func(r *core.Risk) bool {
+	return func(r *core.Risk) bool {
 		switch {
 		case r.Service != "":
-			return r.Service == svc.Name
+			return state.IsNamed(v, svc.Name, r.Service)
 		case r.Node != "":
 			return r.Severity != core.SeverityNotice && slices.Contains(nodes, r.Node)
 		case r.Host != "":
@@ -132,7 +145,6 @@ func Affecting(v *state.View, svc *core.Service, risks []core.Risk) []core.Risk 
 		}
 		return r.Code == core.ProblemNoLeader || r.Code == core.ProblemRecovery
 	}
-	return keepWithCauses(risks, affects)
 }
 
 // activeSpec returns the spec of the revision that has the traffic; it is empty before the first switch.

@@ -129,7 +129,7 @@ func TestWhatIsAProblem(t *testing.T) {
 			c.change(w)
 			s, f := w.start(t)
 			var found []string
-			for _, r := range Affecting(s.View(), &w.service, f.List(t.Context(), s.View()).All()) {
+			for _, r := range Affecting(s.View(), []string{w.service.Name}, f.List(t.Context(), s.View()).All()) {
 				found = append(found, string(r.Severity)+" "+string(r.Code))
 			}
 			if got := strings.Join(found, ", "); got != c.want {

@@ -59,6 +59,10 @@ func serviceRisks(v *state.View) []core.Risk {
 
 // lostVolumeHint recommends only data that exists, and an empty volume only if no copy has the last data.
 func lostVolumeHint(v *state.View, vol *core.Volume) string {
+	if refill := refillHint(v, vol.Service); refill != "" {
+		return refill
+	}
+
 	empty := "begin with an empty volume: instar volume remove " + vol.ID()
 	if vol.Source != "" && !state.LastBackup(v, vol).IsZero() {
 		return "bring back " + vol.Source + ": instar backup restore " + vol.Service + " -volume " + vol.Name
@@ -80,6 +84,9 @@ func removalHint(v *state.View, service, node string) string {
 	data := planning.DataOf(v, service, nil, time.Time{})
 	if len(data.Places) == 0 || data.Places[0].Kind != core.DataVolume {
 		return hint
+	}
+	if refill := refillHint(v, service); refill != "" {
+		return hint + " -wait. Then " + refill
 	}
 
 	data.Places = slices.DeleteFunc(data.Places, func(p core.DataPlace) bool { return p.Node == node })

@@ -156,6 +156,17 @@ type Choice struct {
 	ClusterID string // empty: any. A name finds the backup of another cluster, too
 	Service   string // whose data it must have; empty: none
 	Volume    string // of Service, which it must not lack; empty: those that instar manages matter
+	// Members are set if Service is an ensemble. The backup must have the data of a majority.
+	Members []string
+}
+
+// HasData reports whether the services of a backup include the wanted one.
+func (want Choice) HasData(services []string) bool {
+	if len(want.Members) == 0 {
+		return slices.Contains(services, want.Service)
+	}
+	saved := slices.DeleteFunc(slices.Clone(want.Members), func(m string) bool { return !slices.Contains(services, m) })
+	return len(saved) > len(want.Members)/2
 }
 
 // Choose returns the backup that a choice selects.
@@ -178,7 +189,7 @@ func (c Catalog) Choose(want Choice) (core.BackupSummary, error) {
 	}
 	candidates = slices.DeleteFunc(candidates, func(b core.BackupSummary) bool {
 		fits := !IsName(want.From) || b.Name == want.From
-		return !fits || want.Service != "" && !slices.Contains(b.Services, want.Service)
+		return !fits || want.Service != "" && !want.HasData(b.Services)
 	})
 	parts := c.partsByBackup()
 	for _, b := range candidates {
@@ -205,6 +216,11 @@ func (c Catalog) Choose(want Choice) (core.BackupSummary, error) {
 func (want Choice) isLackingIn(b *core.BackupSummary, parts Catalog) bool {
 	if want.Service == "" {
 		return slices.Contains(b.Lacks, core.StateContent)
+	}
+	if len(want.Members) > 0 {
+		return slices.ContainsFunc(want.Members, func(m string) bool {
+			return slices.Contains(b.Services, m) && Choice{Service: m, Volume: want.Volume}.isLackingIn(b, parts)
+		})
 	}
 	if slices.Contains(b.Lacks, allVolumesOf(want.Service)) {
 		return true

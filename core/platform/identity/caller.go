@@ -22,6 +22,8 @@ type Caller struct {
 	LimitReads  bool              `json:"limit_reads,omitempty"` // as in core.Token
 	// Via is the member that forwarded the request and identified the caller; empty: the caller is connected to this node.
 	Via string `json:"via,omitempty"`
+	// DeclaredName returns the ensemble of a member, and the name of any other service; nil: Services cover no members.
+	DeclaredName func(service string) string `json:"-"`
 }
 
 type callerKey struct{}
@@ -130,8 +132,11 @@ func (c Caller) CheckScope(service string) error {
 			service)
 }
 
-// HasService reports whether the caller's token names a service.
+// HasService reports whether the caller's token names a service, or its ensemble.
 func (c Caller) HasService(service string) bool {
+	if c.DeclaredName != nil && slices.Contains(c.Services, c.DeclaredName(service)) {
+		return true
+	}
 	return slices.ContainsFunc(c.Services, func(pattern string) bool { return matchesService(pattern, service) })
 }
 

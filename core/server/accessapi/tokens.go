@@ -80,6 +80,8 @@ type Whoami struct {
 	// Permissions are the permissions in addition to the role.
 	Permissions []core.Permission `json:"permissions,omitempty"`
 	LimitReads  bool              `json:"limit_reads,omitempty"` // the caller reads only what belongs to its services
+
+	Members []string `json:"members,omitempty" doc:"The members of the ensembles among services"`
 }
 
 type createTokenInput struct {
@@ -132,9 +134,14 @@ func (h *Tokens) Routes() []route.Route {
 func (h *Tokens) whoami(ctx context.Context, _ *struct{}) (Whoami, error) {
 	c := identity.CallerOf(ctx)
 	cluster, _ := state.Clusters.Get(h.State.View(), core.ClusterObject)
+
+	var members []string
+	for _, name := range c.Services {
+		members = append(members, state.EnsembleNamed(h.State.View(), name).Members()...)
+	}
 	return Whoami{
 		Principal: c.Principal, Role: c.Role, Services: c.Services, Permissions: c.Permissions, LimitReads: c.LimitReads,
-		Node: h.Node, Origin: h.Origin(), CA: cluster.CA,
+		Node: h.Node, Origin: h.Origin(), CA: cluster.CA, Members: members,
 	}, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -96,7 +97,7 @@ func (h Instances) Routes() []route.Route {
 		route.JSON(route.Operation{
 			ID: "list-instances", Path: "GET /v1/instances",
 			Summary: "Instances with their status",
-			Roles:   route.Everyone, Scope: route.EachItem,
+			Roles:   route.Everyone, Scope: route.EachItem, Ensembles: true,
 		}, h.listInstances),
 		route.JSON(route.Operation{
 			ID: "show-instance", Path: "GET /v1/instances/{instance}",
@@ -118,15 +119,13 @@ func (h Instances) Routes() []route.Route {
 		route.Stream(route.Operation{
 			ID: "search-logs", Path: "GET /v1/services/{service}/logs",
 			Summary: "Kept output of a service from all nodes, oldest first, one JSON object (LogEntry) a line",
-			Roles:   route.OutputReaders, Scope: route.PathService,
+			Roles:   route.OutputReaders, Scope: route.PathService, Ensembles: true,
 		}, h.searchLogs),
 		route.JSON(route.Operation{
 			ID: "ended-logs", Path: "GET /v1/services/{service}/ended-logs",
 			Summary: "Last output of the ten instances that were destroyed last",
-			Roles:   route.OutputReaders, Scope: route.PathService,
-		}, func(ctx context.Context, in *endedLogsInput) (core.EndedOutputs, error) {
-			return h.Output.Ended(ctx, in.Service, in.Instance), nil
-		}),
+			Roles:   route.OutputReaders, Scope: route.PathService, Ensembles: true,
+		}, h.endedLogs),
 	}
 }
 
@@ -143,17 +142,14 @@ func instanceView(v *state.View) func(core.Instance) core.InstanceView {
 
 func (h Instances) listInstances(ctx context.Context, in *listInstancesInput) (core.Page[core.InstanceView], error) {
 	v := h.State.View()
-	all := state.Instances.All(v)
-	if in.Service != "" {
-		all = state.Instances.By(v, state.ByService, in.Service)
-	}
+	all := state.OfNamed(v, state.Instances, in.Service)
 	keep := func(i core.Instance) bool {
 		return i.Run == "" && (in.Node == "" || i.Node == in.Node) && (in.Revision == 0 || i.Revision == in.Revision)
 	}
 	views := route.Map(route.Filter(all, keep), instanceView(v))
 	if in.Unknown {
 		views = withUnknown(v, views, func(i core.Instance) bool {
-			return keep(i) && (in.Service == "" || i.Service == in.Service)
+			return keep(i) && state.IsNamed(v, i.Service, in.Service)
 		})
 	}
 	return route.Page(ctx, in.ListInput, v.Seq(), views), nil
@@ -213,6 +209,18 @@ func (h Instances) logs(_ context.Context, in *logsInput) (*huma.StreamResponse,
 	return route.Lines(func(ctx context.Context, line func(core.LogLine) error) error {
 		return h.Output.Logs(ctx, in.Instance, in.Follow, in.Tail, line)
 	}), nil
+}
+
+func (h Instances) endedLogs(ctx context.Context, in *endedLogsInput) (core.EndedOutputs, error) {
+	all := core.EndedOutputs{Instances: []core.EndedOutput{}}
+	for _, service := range state.ServicesNamed(h.State.View(), in.Service) {
+		one := h.Output.Ended(ctx, service, in.Instance)
+		all.Instances, all.Unreachable = append(all.Instances, one.Instances...), append(all.Unreachable, one.Unreachable...)
+	}
+
+	slices.SortStableFunc(all.Instances, func(a, b core.EndedOutput) int { return a.Ended.Compare(b.Ended) })
+	all.Unreachable = slices.Compact(slices.Sorted(slices.Values(all.Unreachable)))
+	return all, nil
 }
 
 func (h Instances) searchLogs(_ context.Context, in *searchLogsInput) (*huma.StreamResponse, error) {

@@ -61,7 +61,7 @@ func (h Rollouts) Routes() []route.Route {
 		route.JSON(route.Operation{
 			ID: "list-rollouts", Path: "GET /v1/rollouts",
 			Summary: "Rollouts, ordered by id",
-			Roles:   route.Everyone, Scope: route.EachItem,
+			Roles:   route.Everyone, Scope: route.EachItem, Ensembles: true,
 		}, h.listRollouts),
 		route.JSON(route.Operation{
 			ID: "show-rollout", Path: "GET /v1/rollouts/{service}/{number}",
@@ -123,10 +123,7 @@ func (h Rollouts) Routes() []route.Route {
 
 func (h Rollouts) listRollouts(ctx context.Context, in *listRolloutsInput) (core.Page[core.RolloutView], error) {
 	v := h.State.View()
-	all := state.Rollouts.All(v)
-	if in.Service != "" {
-		all = state.Rollouts.By(v, state.ByService, in.Service)
-	}
+	all := state.OfNamed(v, state.Rollouts, in.Service)
 	keep := func(r core.Rollout) bool { return !in.Active || !r.Phase.Over() }
 	view := func(r core.Rollout) core.RolloutView { return h.Views.Rollout(v, r) }
 	return route.Page(ctx, in.ListInput, v.Seq(), route.Map(route.Filter(all, keep), view)), nil

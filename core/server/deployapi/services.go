@@ -116,6 +116,11 @@ func (h Services) Routes() []route.Route {
 			Shows: []core.Kind{core.KindService, core.KindScaling, core.KindDecision, core.KindPatching},
 		}, h.showService),
 		route.JSON(route.Operation{
+			ID: "show-ensemble", Path: "GET /v1/ensembles/{service}",
+			Summary: "One ensemble with its members",
+			Roles:   route.Everyone, Scope: route.PathService, Ensembles: true,
+		}, h.showEnsemble),
+		route.JSON(route.Operation{
 			ID: "list-revisions", Path: "GET /v1/services/{service}/revisions",
 			Summary: "Revisions, newest first",
 			Roles:   route.Everyone, Scope: route.PathService,
@@ -136,7 +141,7 @@ func (h Services) Routes() []route.Route {
 		route.JSON(route.Operation{
 			ID: "export-service", Path: "GET /v1/services/{service}/export",
 			Summary: "The declaration of a service as HCL",
-			Roles:   route.Everyone, Scope: route.PathService,
+			Roles:   route.Everyone, Scope: route.PathService, Ensembles: true,
 		}, h.export),
 		route.JSON(route.Operation{
 			ID: "show-config", Path: "GET /v1/configs/{id}",
@@ -149,19 +154,19 @@ func (h Services) Routes() []route.Route {
 		route.Write(route.Operation{
 			ID: "rollback-service", Path: "POST /v1/services/{service}/rollback",
 			Summary: "Roll back to an earlier revision",
-			Roles:   route.Deployers, Scope: route.PathService, Verb: core.VerbServiceRollback,
+			Roles:   route.Deployers, Scope: route.PathService, Verb: core.VerbServiceRollback, Ensembles: true,
 		}, h.rollback),
 		route.Write(route.Operation{
 			ID: "scale-service", Path: "POST /v1/services/{service}/scale",
 			Summary: "Change the number of instances",
-			Roles:   route.Deployers, Scope: route.PathService, Verb: core.VerbServiceScale,
+			Roles:   route.Deployers, Scope: route.PathService, Verb: core.VerbServiceScale, Ensembles: true,
 		}, func(ctx context.Context, meta core.Meta, in *scaleInput) (core.Applied, error) {
 			return h.Commands.Scale(ctx, meta, in.Service, in.Body.Count)
 		}),
 		route.Write(route.Operation{
 			ID: "restart-service", Path: "POST /v1/services/{service}/restart",
 			Summary: "Replace every instance by a new one of its revision",
-			Roles:   route.Deployers, Scope: route.PathService, Verb: core.VerbServiceRestart,
+			Roles:   route.Deployers, Scope: route.PathService, Verb: core.VerbServiceRestart, Ensembles: true,
 		}, func(ctx context.Context, meta core.Meta, in *changeServiceInput) (core.Applied, error) {
 			return h.Commands.Restart(ctx, meta, in.Service)
 		}),
@@ -182,7 +187,7 @@ func (h Services) Routes() []route.Route {
 		route.Write(route.Operation{
 			ID: "delete-service", Path: "DELETE /v1/services/{service}",
 			Summary: "Drain and remove a service",
-			Roles:   route.Deployers, Scope: route.PathService, Verb: core.VerbServiceDelete,
+			Roles:   route.Deployers, Scope: route.PathService, Verb: core.VerbServiceDelete, Ensembles: true,
 		}, func(ctx context.Context, meta core.Meta, in *changeServiceInput) (core.Applied, error) {
 			return h.Commands.Delete(ctx, meta, in.Service)
 		}),

@@ -84,12 +84,12 @@ func (h Tasks) Routes() []route.Route {
 		route.JSON(route.Operation{
 			ID: "list-tasks", Path: "GET /v1/tasks",
 			Summary: "Tasks of services, with their last run",
-			Roles:   route.Everyone, Scope: route.EachItem, Shows: []core.Kind{core.KindTask},
+			Roles:   route.Everyone, Scope: route.EachItem, Shows: []core.Kind{core.KindTask}, Ensembles: true,
 		}, h.listTasks),
 		route.JSON(route.Operation{
 			ID: "list-task-runs", Path: "GET /v1/task-runs",
 			Summary: "Stored runs of tasks",
-			Roles:   route.Everyone, Scope: route.EachItem, Shows: []core.Kind{core.KindTaskRun},
+			Roles:   route.Everyone, Scope: route.EachItem, Shows: []core.Kind{core.KindTaskRun}, Ensembles: true,
 		}, h.listTaskRuns),
 		route.JSON(route.Operation{
 			ID: "show-task-run", Path: "GET /v1/services/{service}/tasks/{task}/runs/{run}",
@@ -143,7 +143,7 @@ func (h Tasks) listTasks(ctx context.Context, in *listTasksInput) (core.Page[cor
 	v := h.State.View()
 	all := func(yield func(string, core.TaskView) bool) {
 		for name, svc := range state.Services.All(v) {
-			if svc.Deleting || in.Service != "" && in.Service != name {
+			if svc.Deleting || !state.IsNamed(v, name, in.Service) {
 				continue
 			}
 			number := svc.Active
@@ -188,10 +188,7 @@ func newestRun(v *state.View, service, name string) (newest core.TaskRun, ok boo
 
 func (h Tasks) listTaskRuns(ctx context.Context, in *listTaskRunsInput) (core.Page[core.TaskRun], error) {
 	v := h.State.View()
-	all := state.TaskRuns.All(v)
-	if in.Service != "" {
-		all = state.TaskRuns.By(v, state.ByService, in.Service)
-	}
+	all := state.OfNamed(v, state.TaskRuns, in.Service)
 	keep := func(r core.TaskRun) bool { return in.Task == "" || in.Task == r.Task }
 	return route.Page(ctx, in.ListInput, v.Seq(), route.Filter(all, keep)), nil
 }

@@ -22,7 +22,7 @@ type Views struct {
 
 // Service joins a service with its instances and its newest rollout.
 func (h Views) Service(v *state.View, svc core.Service) core.ServiceView {
-	out := core.ServiceView{Service: svc}
+	out := core.ServiceView{Service: svc, Membership: state.MembershipOf(v, svc.Name)}
 	if rev, ok := state.Revisions.Get(v, core.RevisionID(svc.Name, max(svc.Active, svc.Revision))); ok {
 		out.Routes = rev.Spec.Routes
 	}

@@ -27,6 +27,9 @@ type Operation struct {
 	Summary string
 	Roles   Roles
 	Scope   Scope
+	// Ensembles means that the service in the path or the query may be an ensemble: the handler works on its members.
+	// Without it, such a request is refused with their names.
+	Ensembles bool
 	// Verb is the verb of the record that the operation writes. Each method but GET needs one, or NoRecord.
 	Verb core.Verb
 	Runs Place

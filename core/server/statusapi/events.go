@@ -74,7 +74,7 @@ func (h Changes) notices(ctx context.Context, in *eventsInput, rec *core.Record)
 		return object.Value, err == nil
 	}
 	for _, n := range notice.Of(rec, before) {
-		if (in.Service == "" || n.Service == in.Service) && caller.MayRead(n.Service) {
+		if state.IsNamed(caller.View(), n.Service, in.Service) && caller.MayRead(n.Service) {
 			wanted = append(wanted, visibility.Notice(caller, n))
 		}
 	}

@@ -36,7 +36,7 @@ func (h Status) Routes() []route.Route {
 		route.JSON(route.Operation{
 			ID: "list-problems", Path: "GET /v1/problems",
 			Summary: "What needs an operator, worst first",
-			Roles:   route.Everyone, Scope: route.EachItem, Shows: []core.Kind{core.KindProblem},
+			Roles:   route.Everyone, Scope: route.EachItem, Shows: []core.Kind{core.KindProblem}, Ensembles: true,
 		}, h.problems),
 		route.JSON(route.Operation{
 			ID: "list-usage", Path: "GET /v1/usage",
@@ -79,8 +79,10 @@ func (h Status) problems(ctx context.Context, in *problemsInput) (core.Page[core
 	if in.Service == "" {
 		return out, nil
 	}
-	svc, err := state.Services.Find(v, in.Service)
-	out.Items = problems.Affecting(v, &svc, out.Items)
+
+	services := state.ServicesNamed(v, in.Service)
+	_, err := state.Services.Find(v, services[0])
+	out.Items = problems.Affecting(v, services, out.Items)
 	return out, err
 }
 

@@ -54,12 +54,12 @@ func (h Changes) Routes() []route.Route {
 		route.Events(route.Operation{
 			ID: "watch", Path: "GET /v1/watch",
 			Summary: "Every change as it happens; resumes with Last-Event-ID or after",
-			Roles:   route.Everyone, Scope: route.EachItem,
+			Roles:   route.Everyone, Scope: route.EachItem, Ensembles: true,
 		}, map[string]any{"change": core.Event{}, "heartbeat": Heartbeat{}}, h.watch),
 		route.Events(route.Operation{
 			ID: "events", Path: "GET /v1/events",
 			Summary: "Events in sentences; resumes with Last-Event-ID or after",
-			Roles:   route.Everyone, Scope: route.EachItem,
+			Roles:   route.Everyone, Scope: route.EachItem, Ensembles: true,
 		}, map[string]any{"notice": core.Notice{}, "heartbeat": Heartbeat{}}, h.events),
 	}
 }
@@ -94,7 +94,7 @@ func (h Changes) watch(ctx context.Context, in *watchInput, send sse.Sender) {
 	past := history{from: after, to: h.Store.Seq()}
 	follow(ctx, h.Store, after, endless, send, func(rec *core.Record) (events []core.Event) {
 		for i := range rec.Txn.Ops {
-			if !in.matches(&rec.Txn.Ops[i]) {
+			if !in.matches(route.ReaderOf(ctx).View(), &rec.Txn.Ops[i]) {
 				continue
 			}
 			if event, seen := h.visibleEvent(ctx, rec, &rec.Txn.Ops[i], past); seen {
@@ -105,11 +105,11 @@ func (h Changes) watch(ctx context.Context, in *watchInput, send sse.Sender) {
 	})
 }
 
-func (in *watchInput) matches(o *core.Op) bool {
+func (in *watchInput) matches(v *state.View, o *core.Op) bool {
 	if len(in.Kinds) > 0 && !slices.Contains(in.Kinds, string(o.Kind)) {
 		return false
 	}
-	return in.Service == "" || state.ServiceOf(o) == in.Service ||
+	return in.Service == "" || state.IsNamed(v, state.ServiceOf(o), in.Service) ||
 		(o.Delete && strings.HasPrefix(o.ID, in.Service))
 }
 

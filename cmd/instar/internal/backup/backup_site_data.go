@@ -39,14 +39,21 @@ func (s *site) restoreData(ctx context.Context) error {
 	}
 
 	s.dataFailures = s.restoreSources(ctx)
+	if err := s.restoreEnsembles(ctx, wanted); err != nil {
+		return err
+	}
 	for _, service := range slices.Sorted(maps.Keys(wanted)) {
-		if err := s.restoreService(ctx, service, wanted[service]); err != nil {
-			s.dataFailures = errors.Join(s.dataFailures, fmt.Errorf("%s: %w", service, err))
-		}
+		s.noteFailure(service, s.restoreService(ctx, service, wanted[service]))
 	}
 
 	s.sayOutcome(ctx)
 	return nil
+}
+
+func (s *site) noteFailure(service string, err error) {
+	if err != nil {
+		s.dataFailures = errors.Join(s.dataFailures, fmt.Errorf("%s: %w", service, err))
+	}
 }
 
 // findVolumes returns the volumes to restore, by service.
@@ -143,11 +150,11 @@ func (s *site) fetchMissing(ctx context.Context, service, source string, b *core
 		s.SayDone("%s\n", job.Result)
 	}
 
-	restore, _ := s.api.VolumeRestore(ctx, service) // there is none if the node had all data
 	for _, t := range begun.Transfers {
+		restore, _ := s.api.VolumeRestore(ctx, t.Service) // there is none if the node had all data
 		if restore.Fetched == t.Name() {
 			t.Volumes = restore.Volumes
-			s.report.Result(service, placeOf(&t.BackupPart))
+			s.report.Result(t.Service, placeOf(&t.BackupPart))
 		}
 	}
 	return nil

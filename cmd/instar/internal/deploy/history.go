@@ -15,6 +15,7 @@ import (
 )
 
 func (u commands) serviceHistory(c *cli.Context, api *client.Client, name string) error {
+	name = connect.Services(c.Context, api, name)[0] // an ensemble has the numbers of its first member
 	revisions, err := api.Revisions(c.Context, name)
 	if err != nil {
 		return err

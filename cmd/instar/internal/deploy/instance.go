@@ -86,23 +86,30 @@ func (u commands) restartCommand(reason cli.Flag) *cli.Command {
 }
 
 func (u commands) serviceRestart(c *cli.Context, api *client.Client, name string) error {
-	v, err := api.Service(c.Context, name, 0)
+	views, err := connect.Named(c.Context, api, name)
 	if err != nil {
 		return err
 	}
-	old, err := follow.Instances(c.Context, api, name, func(i *core.Instance) bool {
-		return i.Revision == v.Service.Active && i.Desired == core.DesiredRun
-	})
-	if err != nil {
-		return err
+
+	var pieces []follow.Progress
+	count := 0
+	for _, v := range views {
+		old, err := follow.Instances(c.Context, api, v.Service.Name, func(i *core.Instance) bool {
+			return i.Revision == v.Service.Active && i.Desired == core.DesiredRun && !i.Waits
+		})
+		if err != nil {
+			return err
+		}
+		pieces, count = append(pieces, replaced(api, v.Service.Name, old)), count+len(old)
 	}
+
 	a, err := api.Restart(c.Context, connect.Write(c), name)
 	if err != nil {
 		return err
 	}
 	return follow.Work{
-		Begun: fmt.Sprintf("service %s: replacing %s", name, english.Count(len(old), "instance")),
-		Shows: "instar instance list " + name, Left: replaced(api, name, old),
+		Begun: fmt.Sprintf("service %s: replacing %s", name, english.Count(count, "instance")),
+		Shows: "instar instance list " + name, Left: follow.All(pieces...),
 		Done: "service " + name + ": all instances are replaced",
 	}.FollowApplied(u.UI, c, a)
 }

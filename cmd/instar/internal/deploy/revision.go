@@ -62,7 +62,7 @@ func (u commands) serviceDiff(c *cli.Context, api *client.Client) error {
 		}
 		numbers[i-1] = n
 	}
-	d, err := api.Diff(c.Context, c.Args().First(), numbers[0], numbers[1])
+	d, err := api.Diff(c.Context, connect.Services(c.Context, api, c.Args().First())[0], numbers[0], numbers[1])
 	if err != nil {
 		return err
 	}

@@ -137,6 +137,9 @@ func (u commands) serviceTable(items []core.ServiceView) error {
 
 func (u commands) serviceShow(c *cli.Context, api *client.Client, name string) error {
 	v, err := api.Service(c.Context, name, c.Uint64("at"))
+	if client.IsEnsemble(err) && c.Uint64("at") == 0 {
+		return u.ensembleShow(c, api, name)
+	}
 	if err != nil {
 		return err
 	}
@@ -213,9 +216,12 @@ func (u commands) serviceScale(c *cli.Context, api *client.Client) error {
 	if err != nil {
 		return err
 	}
+
+	services := connect.Services(c.Context, api, name)
+	scaled := func(service string) follow.Progress { return follow.Scaled(api, service, before.Service.Count, count) }
 	return follow.Work{
-		Begun: done, Shows: "instar service show " + name, Left: follow.Scaled(api, name, before.Service.Count, count),
-		Done: fmt.Sprintf("service %s: %d of %d healthy", name, count, count),
+		Begun: done, Shows: "instar service show " + name, Left: follow.Each(services, scaled),
+		Done: fmt.Sprintf("service %s: %d of %[2]d healthy", name, count*len(services)),
 	}.FollowApplied(u.UI, c, a)
 }
 

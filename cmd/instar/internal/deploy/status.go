@@ -62,6 +62,7 @@ func (u commands) printStatus(s *core.Status) error {
 	for _, v := range s.Addresses {
 		u.Say("%s %s   %s   held by %s\n", u.Style.Bold("address"), v.Address.Name, v.Address.IP, holders(&v))
 	}
+	u.printEnsembles(s.Services)
 	for i := range s.Copies {
 		u.Say("%s of %s %s\n", u.Style.Bold("copy"), s.Copies[i].Service, u.copyText(&s.Copies[i]))
 	}

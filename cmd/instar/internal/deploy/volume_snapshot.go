@@ -90,10 +90,10 @@ func (u commands) volumeSave(c *cli.Context) error {
 		return err
 	}
 
-	report := follow.NewDataReport(u.UI, c, api)
+	report, services := follow.NewDataReport(u.UI, c, api), connect.Services(c.Context, api, service)
 	volumes, err := report.Replacements("the snapshot", func(v *core.Volume) bool {
 		isNamed := len(names) == 0 || slices.Contains(names, v.Name)
-		return v.Service == service && v.Source == "" && isNamed
+		return slices.Contains(services, v.Service) && v.Source == "" && isNamed
 	})
 	if err != nil {
 		return err
@@ -106,27 +106,49 @@ func (u commands) volumeSave(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := follow.Until(u.UI, c, func(ctx context.Context) (left string, err error) {
-		s, err = api.VolumeSnapshot(ctx, s.Service, s.Name)
+
+	var saved []core.VolumeSnapshot
+	for _, one := range services {
+		s.Service = one
+		ended, err := u.awaitSnapshot(c, api, s)
+		if err != nil {
+			return err
+		}
+		saved = append(saved, ended)
+	}
+
+	var result any = saved
+	if services[0] == service {
+		result = saved[0]
+	}
+	return u.Show(c, result, func() error {
+		for _, s := range saved {
+			files, bytes := sumOf(&s)
+			u.SayDone("snapshot %s   %s in %s\n", s.ID(), table.Size(bytes), english.Count(files, "file"))
+			u.Say("  %s\n", pauseText(&s))
+			if !s.Live && slices.ContainsFunc(volumes, func(v core.VolumeView) bool { return len(v.Instances) > 0 }) {
+				report.Warn("the instance of %s was replaced", s.Service)
+			}
+		}
+		return nil
+	})
+}
+
+// awaitSnapshot returns a snapshot when it is saved.
+func (u commands) awaitSnapshot(
+	c *cli.Context, api *client.Client, asked core.VolumeSnapshot,
+) (s core.VolumeSnapshot, err error) {
+	err = follow.Until(u.UI, c, func(ctx context.Context) (left string, err error) {
+		s, err = api.VolumeSnapshot(ctx, asked.Service, asked.Name)
 		if err != nil || s.State.Over() {
 			return "", err
 		}
 		return "snapshot " + s.ID() + ": " + stateText(s.State) + troubleOf(ctx, api, s.Service, s.Volumes[0].Name), nil
-	}); err != nil {
-		return err
-	}
-	if s.State != core.VolumeSaved {
-		return fmt.Errorf("snapshot %s has failed: %s", s.ID(), s.Failure)
-	}
-	return u.Show(c, s, func() error {
-		files, bytes := sumOf(&s)
-		u.SayDone("snapshot %s   %s in %s\n", s.ID(), table.Size(bytes), english.Count(files, "file"))
-		u.Say("  %s\n", pauseText(&s))
-		if !s.Live && slices.ContainsFunc(volumes, func(v core.VolumeView) bool { return len(v.Instances) > 0 }) {
-			report.Warn("the instance of %s was replaced", service)
-		}
-		return nil
 	})
+	if err == nil && s.State != core.VolumeSaved {
+		err = fmt.Errorf("snapshot %s has failed: %s", s.ID(), s.Failure)
+	}
+	return s, err
 }
 
 func (u commands) showSnapshotPlan(c *cli.Context, of string, volumes []core.VolumeView) error {
@@ -249,6 +271,10 @@ func (u commands) volumeRestore(c *cli.Context) error {
 	api, err := connect.Client(c)
 	if err != nil {
 		return err
+	}
+
+	if connect.Services(c.Context, api, service)[0] != service {
+		return u.restoreEnsemble(c, api, service, snapshot, names)
 	}
 
 	report := follow.NewDataReport(u.UI, c, api)

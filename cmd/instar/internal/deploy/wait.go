@@ -42,13 +42,18 @@ func (u commands) wait(c *cli.Context, api *client.Client) error {
 	if c.Duration("timeout") <= 0 {
 		return ui.Usage("-timeout must be positive").WithHint("to check without waiting: instar status -check SERVICE")
 	}
-	views := make([]core.ServiceView, c.NArg())
+	var views []core.ServiceView
 	err := follow.Until(u.UI, c, func(ctx context.Context) (first string, err error) {
-		for i, name := range c.Args().Slice() { // all of them, so that a failure does not wait for a slow service
-			views[i], err = api.Service(ctx, name, 0)
+		views = nil
+		for _, name := range c.Args().Slice() {
+			named, err := connect.Named(ctx, api, name)
 			if err != nil {
 				return "", err
 			}
+			views = append(views, named...)
+		}
+
+		for i := range views { // all of them, so that a failure does not wait for a slow service
 			left, err := leftToServe(ctx, api, &views[i], c.Bool("healthy"))
 			if err != nil {
 				return "", err
@@ -90,7 +95,7 @@ func leftToServe(ctx context.Context, api *client.Client, v *core.ServiceView, a
 		return "", err
 	}
 	switch i := slices.IndexFunc(risks, func(r core.Risk) bool {
-		return r.Service == s.Name && r.Severity == core.SeverityCritical
+		return r.Service == s.Name && r.Severity == core.SeverityCritical || r.Code == core.ProblemEnsembleNoPrimary
 	}); {
 	case i >= 0:
 		return risks[i].Message, nil
@@ -99,5 +104,5 @@ func leftToServe(ctx context.Context, api *client.Client, v *core.ServiceView, a
 	case s.Count > 0 && s.Backoff != nil && time.Since(s.Backoff.Until).Abs() < stableAfterFailures:
 		return "service " + s.Name + " has just failed: waiting whether its new instances last", nil
 	}
-	return "", nil
+	return follow.MemberLeft(v), nil
 }

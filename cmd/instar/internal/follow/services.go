@@ -19,6 +19,8 @@ func Deleted(api *client.Client, services ...string) Progress {
 		for _, name := range services {
 			v, err := api.Service(ctx, name, 0)
 			switch {
+			case client.IsEnsemble(err):
+				return "ensemble " + name + " is being deleted", nil
 			case core.IsNotFound(err), err == nil && !v.Service.Deleting: // or it has been created again
 				continue
 			case err != nil:
@@ -94,6 +96,8 @@ func Serves(api *client.Client, service string) Progress {
 			return "", err
 		case v.Healthy < v.Service.Count:
 			return fmt.Sprintf("service %s: %d of %d healthy", service, v.Healthy, v.Service.Count) + Trouble(&v), nil
+		case MemberLeft(&v) != "":
+			return MemberLeft(&v), nil
 		}
 		for i := range v.Routes {
 			if left, err := routeLeft(ctx, api, v.Routes[i].Name, v.Service.Count); err != nil || left != "" {

@@ -80,7 +80,7 @@ func (r *logReader) read(name string) error {
 	if !core.IsNotFound(err) {
 		return err
 	}
-	_, err = r.api.Service(ctx, name, 0)
+	_, err = connect.Named(ctx, r.api, name)
 	switch {
 	case err == nil && !r.c.Bool("ended"):
 		return r.readService(name)

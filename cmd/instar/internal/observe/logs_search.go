@@ -93,7 +93,7 @@ func (r *logReader) resolve(name string) (service, instance string) {
 		}
 		return view.Instance.Service, name
 	}
-	if _, err := r.api.Service(ctx, name, 0); err == nil || r.hasKept(name, "") {
+	if _, err := r.api.Service(ctx, name, 0); err == nil || client.IsEnsemble(err) || r.hasKept(name, "") {
 		return name, ""
 	}
 	if at := strings.LastIndex(name, "-"); at > 0 && r.hasKept(name[:at], name) {

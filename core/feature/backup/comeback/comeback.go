@@ -98,7 +98,7 @@ func (j *Judge) judgeInstances(svc *core.Service, spec *core.Spec) (problem stri
 	healthy := fmt.Sprintf("%d of %d instances are healthy", serving.Healthy, svc.Count)
 	switch {
 	case serving.Healthy >= svc.Count && (len(spec.Health) > 0 || j.isSteady(svc.Name)):
-		return "", false
+		return state.WhyMemberLags(j.View, svc.Name), false
 	case svc.Unplaced != nil:
 		return healthy + ": " + svc.Unplaced.Reason, true
 	case len(awaited) > 0:

@@ -87,7 +87,7 @@ func (o *Order) roots(r state.Reader) (names []string) {
 		}
 		return append(names, o.Change.roots(r)...)
 	case len(o.Services) > 0:
-		return slices.Clone(o.Services)
+		return state.ServicesNamed(r, o.Services...)
 	}
 
 	for name, svc := range state.Services.All(r) {
@@ -124,7 +124,7 @@ func (o *Order) examine(r state.Reader, name string) *Service {
 	}
 
 	isStopped := svc.Count == 0 && state.Scalings.Seq(r, name) == 0
-	if isStopped && !slices.Contains(o.Services, name) {
+	if isStopped && !slices.Contains(state.ServicesNamed(r, o.Services...), name) {
 		s.Skip("it is scaled to 0")
 	}
 	o.findData(r, s)

@@ -86,6 +86,13 @@ func (t *tamer) placement(s *core.Spec) {
 	t.remark(s.Reserved().CPU > 0, "it ran without cpu = %g, which a new node must have free",
 		float64(s.Resources.CPU)/1000)
 	s.Constraints, s.Spread, s.EveryNode, s.Resources.CPU = nil, nil, false, 0
+
+	if s.Ensemble != nil {
+		t.remark(true, "the members of %s ran on one node", s.Ensemble.Name)
+		together := *s.Ensemble
+		together.AllowTogether = true
+		s.Ensemble = &together
+	}
 }
 
 func (t *tamer) compute(d *core.Driver, s *core.Spec, user string) {

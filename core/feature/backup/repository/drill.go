@@ -47,7 +47,7 @@ func checkDrill(r state.Reader, want *core.BackupDrillRequest) error {
 		return err // it has the wrong form
 	}
 
-	for _, name := range want.Services {
+	for _, name := range state.ServicesNamed(r, want.Services...) {
 		if err := core.CheckName("service", name); err != nil {
 			return err
 		}
@@ -103,6 +103,10 @@ func (s *Service) Rehearse(ctx context.Context, meta core.Meta, set core.Set) (v
 func (r *runner) drill(ctx context.Context, job *core.BackupJob) (err error) {
 	defer r.changes.Delete(job.Name)
 	defer r.progress.Delete(job.Name)
+
+	named := *job.Drill
+	named.Services = state.ServicesNamed(r.State.View(), named.Services...)
+	job.Drill = &named
 	request := drill.Request{
 		BackupDrillRequest: *job.Drill, ClusterID: r.Node.ClusterID(), Change: r.changes.get(job.Name),
 		Export: r.Artifacts.ExportPinned, Progress: func(text string) { r.progress.Store(job.Name, text) },

@@ -24,7 +24,8 @@ func (s *Service) Init(ctx context.Context, meta core.Meta, want core.BackupInit
 	var stored core.BackupRepository
 	r := &restic.Repository{Access: restic.Access{Address: want.Address, Password: want.Password, Env: want.Env}}
 	for _, err := range []error{
-		state.CheckLevel(s.State.View(), "a backup", core.LevelResilience), r.Validate(), checkSettings(want.Settings),
+		state.CheckLevel(s.State.View(), "a backup", core.LevelResilience), r.Validate(),
+		checkSettings(s.State.View(), want.Settings),
 	} {
 		if err != nil {
 			return stored, err
@@ -87,13 +88,16 @@ func (s *Service) describeUnfitPeers(address string) (warnings []string) {
 	return warnings
 }
 
-func checkSettings(settings *core.BackupSettings) error {
+func checkSettings(r state.Reader, settings *core.BackupSettings) error {
 	if settings == nil {
 		return nil
 	}
 	for _, pattern := range settings.Exclude {
 		if _, err := path.Match(pattern, ""); err != nil || strings.Count(pattern, "/") != 1 {
 			return core.Errorf(core.CodeInvalid, "%q is not a pattern of volumes (examples: cache/data, pr-*/*)", pattern)
+		}
+		if err := state.CheckNotEnsemble(r, path.Dir(pattern)); err != nil && state.Volumes.Seq(r, pattern) == 0 {
+			return err
 		}
 	}
 	if settings.UploadLimit < 0 {

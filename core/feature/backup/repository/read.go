@@ -87,7 +87,7 @@ func (s *Service) indexFor(ctx context.Context, want backupindex.Choice) (core.B
 	repository, _, err := s.Node.Open(ctx)
 	recent := s.recent.Load()
 	wasJustRead := err == nil && recent.isOf(repository, want.From) && s.now().Sub(recent.listed) < time.Minute
-	if wasJustRead && slices.Contains(recent.backup.Services, want.Service) {
+	if wasJustRead && want.HasData(recent.backup.Services) {
 		return recent.backup, nil
 	}
 	o, err := s.openChoice(ctx, want)

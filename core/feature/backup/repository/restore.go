@@ -24,9 +24,23 @@ func (s *Service) Restore(
 	if err := core.CheckName("service", job.Service); err != nil {
 		return view, err
 	}
+
+	v := s.State.View()
+	switch e := state.EnsembleNamed(v, job.Service); {
+	case e != nil && job.Service == service:
+		return s.restoreEnsemble(ctx, meta, e, &want)
+	case e != nil:
+		return view, core.Errorf(core.CodeConflict, "ensemble %s can get only its own data", e.Name).
+			WithHint("restore each member with -as, before you apply the new ensemble")
+	case !want.IfMissing: // no data is replaced then
+		if err := state.CheckRestoresAlone(v, job.Service, "instar backup restore %s"); err != nil {
+			return view, err
+		}
+	}
+
 	backup, err := s.indexFor(ctx, backupindex.Choice{From: want.From, Service: service, Volume: want.Volume})
 	if err != nil {
-		return view, err
+		return view, cmp.Or(state.CheckNotEnsemble(v, service), err)
 	}
 	job.Backup = backup.Name
 	parts := chooseParts(s.State.View(), &backup, service, &want)
@@ -218,10 +232,9 @@ func (r *runner) restore(ctx context.Context, job *core.BackupJob) error {
 			err = errors.Join(err, fmt.Errorf("%s is not restored: %s", t.Text(), t.Failure))
 		case t.Snapshot != "":
 			restored = append(restored, t.Text())
-			job.Result = fmt.Sprintf("%s has the data of backup %s on node %s, in %s",
-				job.Service, job.Backup, t.Node, strings.Join(restored, ", "))
+			job.Result = describeRestored(job, &t, strings.Join(restored, ", "))
 			if undo := findUndo(r.State.View(), t.Service); undo != "" && t.IsManaged() && !t.IfMissing {
-				job.Result += fmt.Sprintf("; to undo that: instar volume restore %s %s", t.Service, undo)
+				job.Result += fmt.Sprintf("; to undo that: instar volume restore %s %s", job.Service, undo)
 			}
 		}
 	}

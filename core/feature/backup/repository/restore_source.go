@@ -199,25 +199,21 @@ func clearBackoff(tx *state.Tx, source string) {
 	}
 }
 
-// restoresSource reports whether a job restores a source. Then it replaces nothing before all its data is fetched.
-func restoresSource(r state.Reader, job *core.BackupJob) bool {
-	return job.Action == core.BackupRestore &&
-		slices.ContainsFunc(transfersOf(r, job.Name), func(t core.BackupTransfer) bool { return t.Source != "" })
+// fetchesAhead reports whether a job restores a source or an ensemble. Then it replaces nothing before all its data is
+// fetched.
+func fetchesAhead(r state.Reader, job *core.BackupJob) bool {
+	needsOthers := func(t core.BackupTransfer) bool { return t.Source != "" || isOfMember(job, &t) }
+	return job.Action == core.BackupRestore && slices.ContainsFunc(transfersOf(r, job.Name), needsOthers)
 }
 
-// fetchAhead fetches all data of a job that restores a source.
+// fetchAhead fetches all data of such a job.
 func (r *runner) fetchAhead(ctx context.Context, job *core.BackupJob) error {
-	if !restoresSource(r.State.View(), job) {
+	if !fetchesAhead(r.State.View(), job) {
 		return nil
 	}
 
 	isFetched := func(s core.TransferState) bool { return s != core.TransferWaiting && s != core.TransferFetching }
-	for _, t := range transfersOf(r.State.View(), job.Name) {
-		if err := r.follow(ctx, job, t.ID(), isFetched); err != nil {
-			return err
-		}
-	}
-	return nil
+	return r.followAll(ctx, job, isFetched)
 }
 
 func hasFailedTransfer(r state.Reader, job *core.BackupJob) bool {

@@ -25,6 +25,7 @@ import (
 type Volumes interface {
 	SaveForTransfer(tx *state.Tx, meta core.Meta, t *core.BackupTransfer) (snapshot string, err error)
 	RestoreFetched(tx *state.Tx, meta core.Meta, backup string, t *core.BackupTransfer) (restore string, err error)
+	RestoreFetchedMembers(*state.Tx, core.Meta, *core.BackupJob, []core.BackupTransfer) (restore string, err error)
 	Data(ctx context.Context, service string) core.ServiceData
 }
 

@@ -19,9 +19,15 @@ const (
 	snapshotAttempts = 3
 )
 
-// runTransfers runs the transfers of a job to their end, and returns them. A node handles the volumes of one service at
-// a time, so that it needs room for one copy.
+// runTransfers runs the transfers of a job to their end, and returns them.
 func (r *runner) runTransfers(ctx context.Context, job *core.BackupJob) ([]core.BackupTransfer, error) {
+	err := r.followAll(ctx, job, core.TransferState.Over)
+	return transfersOf(r.State.View(), job.Name), err
+}
+
+// followAll is follow for all transfers of a job. A node handles the volumes of one service at a time, so that it needs
+// room for one copy.
+func (r *runner) followAll(ctx context.Context, job *core.BackupJob, isReached func(core.TransferState) bool) error {
 	queues := map[string][]string{}
 	for _, t := range transfersOf(r.State.View(), job.Name) {
 		queue := t.Node
@@ -34,15 +40,14 @@ func (r *runner) runTransfers(ctx context.Context, job *core.BackupJob) ([]core.
 	for _, ids := range queues {
 		group.Go(func() error {
 			for _, id := range ids {
-				if err := r.follow(ctx, job, id, core.TransferState.Over); err != nil {
+				if err := r.follow(ctx, job, id, isReached); err != nil {
 					return err
 				}
 			}
 			return nil
 		})
 	}
-	err := group.Wait()
-	return transfersOf(r.State.View(), job.Name), err
+	return group.Wait()
 }
 
 // follow advances a transfer until it has reached a state.
@@ -122,7 +127,7 @@ func (s *step) advance(tx *state.Tx, now time.Time) (err error) {
 	switch {
 	case t.State == core.TransferSaving:
 		return s.awaitSnapshot(tx)
-	case t.State == core.TransferFetched && restoresSource(tx, s.job) && hasFailedTransfer(tx, s.job):
+	case t.State == core.TransferFetched && fetchesAhead(tx, s.job) && hasFailedTransfer(tx, s.job):
 		return failed("it must be from the same time as the other volumes")
 	case t.State == core.TransferFetched && t.Source != "":
 		next, err = core.TransferRestoring, freeSource(tx, t, now)
@@ -135,7 +140,7 @@ func (s *step) advance(tx *state.Tx, now time.Time) (err error) {
 	case t.State == core.TransferFetched:
 		next = core.TransferRestoring
 		restore := func(tx *state.Tx) (err error) {
-			t.Local, err = s.volumes.RestoreFetched(tx, meta, s.job.Backup, t)
+			t.Local, err = s.restoreFetched(tx, meta)
 			return err
 		}
 		if err = s.state.Rehearse(restore); err == nil { // a refusal is committed, so it must not have written
@@ -191,7 +196,7 @@ func (s *step) awaitSnapshot(r state.Reader) error {
 	case there && !snapshot.State.Over():
 	case snapshot.State == core.VolumeSaved:
 		t.State, t.Taken, t.Revision = core.TransferSending, snapshot.Taken, snapshot.Revision
-		t.Replaces = cmp.Or(snapshot.NotFrozen, t.Replaces)
+		t.Replaces, t.Behind = cmp.Or(snapshot.NotFrozen, t.Replaces), snapshot.Behind
 		for _, v := range snapshot.Volumes {
 			t.OnDisk += v.Bytes
 		}

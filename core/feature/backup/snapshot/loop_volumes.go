@@ -23,7 +23,7 @@ func (s *scheduler) saveVolumes(ctx context.Context, schedule string) (failures 
 		rev, _ := state.Revisions.Get(view, core.RevisionID(vol.Service, svc.Active))
 		_, isDeclared := rev.Spec.Volume(vol.Name)
 		if state.CanSnapshot(view, &vol) && (!exists || isDeclared || state.IsSharedVolume(view, &vol)) {
-			services[vol.Service] = true
+			services[state.DeclaredName(view, vol.Service)] = true
 		}
 	}
 	meta := core.VerbVolumeSnapshot.By(loop.Principal, "for the schedule "+schedule)
@@ -40,6 +40,14 @@ func (s *scheduler) saveVolumesOf(ctx context.Context, meta core.Meta, service s
 	if err != nil {
 		return err
 	}
+
+	for _, one := range state.ServicesNamed(s.State.View(), service) {
+		err = errors.Join(err, s.awaitSaved(ctx, core.VolumeSnapshot{Service: one, Name: taken.Name}))
+	}
+	return err
+}
+
+func (s *scheduler) awaitSaved(ctx context.Context, taken core.VolumeSnapshot) (err error) {
 	for !taken.State.Over() {
 		select {
 		case <-ctx.Done():

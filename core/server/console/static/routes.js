@@ -6,6 +6,7 @@ import { backupsView } from './views/backups.js';
 import { certificatesView } from './views/certificates.js';
 import { driverView } from './views/driver.js';
 import { driversView } from './views/drivers.js';
+import { ensembleView } from './views/ensemble.js';
 import { environmentsView } from './views/environments.js';
 import { eventsView } from './views/events.js';
 import { instancesView } from './views/instances.js';
@@ -33,6 +34,7 @@ const routes = new Map([
   ['', overviewView],
   ['services/*', serviceView],
   ['services/*/*', serviceView],
+  ['ensembles/*', ensembleView],
   ['environments', environmentsView],
   ['rollouts', rolloutsView],
   ['rollouts/*/*', rolloutView],

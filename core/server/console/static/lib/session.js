@@ -89,7 +89,7 @@ export const canAdminister = () => session.user.role === 'admin';
 export const canOperate = () => ['admin', 'operator'].includes(session.user.role);
 export const canAudit = () => canOperate() || session.user.role === 'auditor';
 const matches = (pattern, service) => (pattern.endsWith('*') ? service.startsWith(pattern.slice(0, -1)) : pattern === service);
-const isOwn = (service) => session.user.services?.some((pattern) => matches(pattern, service));
+const isOwn = (service) => session.user.services?.some((pattern) => matches(pattern, service)) || session.user.members?.includes(service);
 export const canDeploy = (service) => canOperate() || (session.user.role === 'deployer' && isOwn(service));
 export const canReadAll = () => !session.user.limit_reads;
 export const canRead = (service) => canReadAll() || isOwn(service);

@@ -23,12 +23,12 @@ export const rolloutLink = (rollout, label = rolloutID(rollout)) => link(`#/roll
 export const recordLink = (seq) => link(`#/audit/${seq}`, `#${seq}`);
 
 /** Returns the state of a ServiceView in one word. */
-export function serviceState({ service, healthy }) {
+export function serviceState({ service, healthy, membership }) {
   if (service.deleting) return 'deleting';
   if (service.count === 0) return 'idle';
   if (!service.active) return 'not serving';
   if (healthy === 0) return 'down';
-  return healthy < service.count ? 'degraded' : 'healthy';
+  return healthy < service.count || membership?.ready === false ? 'degraded' : 'healthy';
 }
 
 /** Returns the state of an InstanceView in one word. */

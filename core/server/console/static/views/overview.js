@@ -12,6 +12,7 @@ import { badge, button, callout, card, code, figures, heading, link, muted } fro
 import { bands } from '../ui/revisions.js';
 import { table } from '../ui/table.js';
 import { concernList } from './concerns.js';
+import { ensembleCard } from './ensemble.js';
 
 const PERIODS = { hour: HOUR, day: DAY, week: 7 * DAY, month: 30 * DAY };
 const PERIOD_LABELS = { hour: 'Last hour', day: 'Last day', week: 'Last week', month: 'Last month' };
@@ -49,6 +50,7 @@ export function overviewView(page) {
     heading('Overview', { about: status.leader ? `${status.leader} is the leader · instar ${status.version}` : 'The cluster has no leader' }),
     attention(page, concerns),
     totals(services, nodes),
+    ensembleCard(services),
     serviceCard(page, services, oldest),
     status.addresses && card('Addresses', h('ul.tiles.padded', status.addresses.map(addressTile))),
     card('Nodes', h('ul.tiles.padded', nodes.map(nodeTile)), link('#/nodes', 'Details')),

@@ -21,10 +21,12 @@ async function planAlone(service, to) {
   const [view, rollouts] = await Promise.all([get(`services/${service}`), list('rollouts', { service })]);
   const { active } = view.service;
   const latest = newestRollouts(rollouts).find((rollout) => rollout.to === to);
+  const whole = view.membership?.ensemble;
   return {
     title: to < active ? `Roll ${service} back to revision ${to}` : `Switch ${service} to revision ${to}`,
     effect: `Revision ${to} gets the traffic when its instances are healthy.`,
     details: [
+      whole && callout('warn', 'This changes only one member.', h('p', `The page of the ensemble ${whole} rolls back all.`)),
       latest && hasFailed(latest) && callout('warn', `Revision ${to} has failed before.`, h('p', failureSentence(latest))),
       active > 0 && await difference(service, active, to),
     ],

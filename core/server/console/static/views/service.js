@@ -1,6 +1,6 @@
 /** @file One service: its problems, its actions, and one of the tabs in the folder service. */
 
-import { attempt, get, write } from '../lib/api.js';
+import { attempt, get, optional, statusOf, write } from '../lib/api.js';
 import { h } from '../lib/dom.js';
 import { canAudit, canDeploy, canReadLogs } from '../lib/session.js';
 import { causesFirst } from '../model/attention.js';
@@ -40,10 +40,17 @@ export function serviceView(page, service, tabName = '') {
   const tabLink = ({ name, label, isAllowed = () => true }) => isAllowed() &&
     h('a', { href: `#/services/${service}/${name}`, 'aria-current': name === current.name && 'page' }, label);
 
+  /** Problems and backup jobs name an ensemble as they name a service. */
+  async function leaveForEnsemble(error) {
+    const isEnsemble = statusOf(error) === 404 && await optional(get(`ensembles/${service}`));
+    if (isEnsemble && !page.signal.aborted) location.replace(`#/ensembles/${service}`);
+    throw error;
+  }
+
   // A tab that cannot be read must not hide the problems.
-  const load = () => Promise.all([get(`services/${service}`), get('problems', { service }), attempt(tab.load())]);
+  const load = () => Promise.all([get(`services/${service}`), get('problems', { service }), attempt(tab.load())]).catch(leaveForEnsemble);
   const render = ([view, risks, data]) => [
-    heading(service, { parent: link('#/', 'Overview'), state: serviceBadge(view), actions: actions(view) }),
+    heading(service, { parent: parentLink(view), state: serviceBadge(view), actions: actions(view) }),
     causesFirst(risks.items).filter(({ code }) => !/^(rollout_|policy_violated)/.test(code)) // those are below
       .map((risk) => riskCalloutWith(risk, remedyButton(risk))),
     view.rollout && rolloutCallout(view),
@@ -53,6 +60,8 @@ export function serviceView(page, service, tabName = '') {
   ];
   return { title: service, polls: true, load, render };
 }
+
+const parentLink = ({ membership: m }) => (m ? link(`#/ensembles/${m.ensemble}`, `Ensemble ${m.ensemble}`) : link('#/', 'Overview'));
 
 /** The newest rollout, if it is in progress or has failed. */
 function rolloutCallout(view) {

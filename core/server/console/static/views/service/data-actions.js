@@ -11,6 +11,7 @@ import { awaitRemoval, isInCluster, planRemoval } from '../node-removal.js';
 
 const FIRST_PLACES = 5;
 const RESTORE_EFFECT = 'The service stops, and its current data is saved as a snapshot. Then it starts again.';
+const ENSEMBLE_EFFECT = 'All members stop, and their current data is saved as a snapshot. Then they start again.';
 
 export function snapshotButton(service) {
   return changeButton({
@@ -28,6 +29,33 @@ export function verifyButton(service) {
     effect: 'The nodes read all files while the service runs. A file that differs is set aside, and copied again.',
     send: (options) => write('POST', `services/${service}/volume-verification`, options),
   });
+}
+
+/** Returns the EnsembleView that has a name, or of which it names a member, if there is one. */
+export async function ensembleOf(name) {
+  const all = (await list('services')).filter((view) => view.membership);
+  const whole = all.find(({ service }) => service.name === name)?.membership.ensemble ?? name;
+  const members = all.filter(({ membership }) => membership.ensemble === whole);
+  return members.length > 0 ? { name: whole, members } : undefined;
+}
+
+async function planEnsembleRestore({ name, members }, choice) {
+  const path = `backup/restore/${name}`;
+  const { backup, transfers } = await post(path, { ...choice, plan: true });
+  const unsaved = members.map(({ service }) => service.name).filter((member) => !transfers.some(({ service }) => service === member));
+
+  async function send(options) {
+    const job = await write('POST', path, { ...options, body: { ...choice, from: backup } });
+    location.hash = '#/backups'; // it has the progress and the result
+    return job;
+  }
+  return {
+    label: 'Restore backup',
+    title: `Restore ${name} from the backup ${backup}`,
+    effect: ENSEMBLE_EFFECT,
+    details: [transfers.map(transferLine), unsaved.map((member) => callout('warn', `The backup lacks ${member}, which starts empty.`))],
+    send,
+  };
 }
 
 /** @returns {import('../../ui/dialog.js').Change} */
@@ -87,6 +115,9 @@ function transferLine({ service, volumes = [], source, node, taken, bytes: size 
 
 /** `choice` may have `from` and `volume` of a BackupRestoreRequest. */
 export async function planBackupRestore(service, choice) {
+  const ensemble = await ensembleOf(service);
+  if (ensemble) return planEnsembleRestore(ensemble, choice);
+
   const path = `backup/restore/${service}`;
 
   // No node is given up for a backup that cannot be read.

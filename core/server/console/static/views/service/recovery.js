@@ -8,13 +8,26 @@ import { changeButton, plannedButton } from '../../ui/dialog.js';
 import { callout } from '../../ui/parts.js';
 import { withCommands } from '../../ui/problems.js';
 import { planRemoval } from '../node-removal.js';
-import { afterRemoval, planBackupRestore, planFailover, snapshotRestore } from './data-actions.js';
+import { afterRemoval, ensembleOf, planBackupRestore, planFailover, snapshotRestore } from './data-actions.js';
+
+/** The other members of an ensemble have newer data than any backup. */
+function emptyStart({ service, name }) {
+  return {
+    label: 'Start empty',
+    title: `Start ${service} with an empty volume`,
+    effect: `The volume ${service}/${name} is given up. The member starts on a node without another one, and its engine fills it.`,
+    send: (options) => write('DELETE', `volumes/${service}/${name}`, options),
+  };
+}
 
 /** Chooses the newest data that is left, like the hints of the status. */
 async function planRecovery({ service, hint, caused_by: cause }) {
   const uses = (view) => view.volume.service === service || view.shared_with?.includes(service);
   const lost = (await list('volumes')).find((view) => uses(view) && view.declared && view.trouble);
   if (!lost && cause?.code === 'node_down') return planRemoval(cause.node); // it must run once, and has no data there
+
+  const ensemble = lost && await ensembleOf(service);
+  if (ensemble?.members.some(({ membership }) => membership.ready)) return afterRemoval(service, async () => emptyStart(lost.volume));
 
   const owner = lost?.volume.service ?? service;
   const best = bestPlace(await get(`services/${owner}/data`));
