@@ -49,8 +49,8 @@ func checkTasks(r state.Reader, p *proposal) error {
 // checkHealthCommands refuses health commands if the compute driver cannot run them.
 func checkHealthCommands(r state.Reader, p *proposal) error {
 	for s := range p.changes {
-		if driver := s.spec.Compute.Driver; s.action != core.ActionScale &&
-			slices.ContainsFunc(s.spec.Health, isCommand) && !DriverCan(r, driver, sdk.CapHealthCommand) {
+		if driver := s.spec.Compute.Driver; s.action != core.ActionScale && !DriverCan(r, driver, sdk.CapHealthCommand) &&
+			slices.ContainsFunc(slices.Concat(s.spec.Health, s.spec.Ensemble.Probes()), isCommand) {
 			return core.Errorf(core.CodeUnsupported, "service %q: the compute driver %s cannot run health commands",
 				s.name, driver).
 				WithObject(core.KindService, s.name).WithHint(`use health "http" or health "tcp"`)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/english"
 )
@@ -27,7 +28,7 @@ func checkFailover(r state.Reader, p *proposal) error {
 				s.name, core.MinFailoverVoters, voters).WithObject(core.KindService, s.name).
 				WithHint(`add voters, or set failover = "manual": with fewer, the stop of one voter would end the service`)
 		}
-		nodes := sortedSet(c.nodesFor(s.spec))
+		nodes := sortedSet(planning.NodesFor(c.r, s.spec))
 		nodes = slices.DeleteFunc(nodes, func(node string) bool { return !state.CanTransfer(r, node) })
 		if len(nodes) < wanted.Copies {
 			p.warn(s.name, "copies = %d needs as many members of a cluster that can run it and have rsync; found %s",

@@ -85,7 +85,7 @@ func (n *network) checkJoin() error {
 // openAddresses returns the addresses at which the targets of the service open its ports to other machines.
 func (n *network) openAddresses() (addresses []string) {
 	compute := n.service.spec.Compute
-	for _, name := range n.nodesFor(n.service.spec) {
+	for _, name := range planning.NodesFor(n.r, n.service.spec) {
 		node, _ := state.Nodes.Get(n.r, name)
 		for _, t := range node.Targets {
 			isUsed := t.Driver == compute.Driver && t.Name == cmp.Or(compute.Target, t.Name)
@@ -169,11 +169,12 @@ func (n *network) warnOfUndeclaredPorts() {
 			continue
 		}
 
+		nodes := slices.Concat(planning.NodesFor(n.r, s.spec), planning.NodesFor(n.r, spec))
 		hasPorts := slices.ContainsFunc(spec.Ports, hasCalledNumber)
 		switch {
 		case spec.Project != s.spec.Project && !hasPorts:
 			n.p.warn(s.name, "it cannot call %s, which is in another project and declares no port with a number", callee)
-		case spec.Project != s.spec.Project, len(sortedSet(slices.Concat(n.nodesFor(s.spec), n.nodesFor(spec)))) < 2:
+		case spec.Project != s.spec.Project, len(sortedSet(nodes)) < 2:
 		case hasPorts:
 			apart = append(apart, callee)
 		default:

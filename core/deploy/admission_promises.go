@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/deploy/support"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
@@ -49,7 +50,7 @@ func (c promises) driverLacks(capabilities ...sdk.Capability) string {
 // targets yields the targets that could run the service, with the names of their nodes.
 func (c promises) targets(yield func(string, core.Target) bool) {
 	compute := c.service.spec.Compute
-	for _, name := range sortedSet(c.nodesFor(c.service.spec)) {
+	for _, name := range sortedSet(planning.NodesFor(c.r, c.service.spec)) {
 		node, _ := state.Nodes.Get(c.r, name)
 		for _, t := range node.Targets {
 			isUsed := t.Driver == compute.Driver && t.Name == cmp.Or(compute.Target, t.Name)

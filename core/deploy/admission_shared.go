@@ -227,7 +227,7 @@ func (c *sharing) checkOwnNode(s *proposed) error {
 // checkCommonNode refuses a service that could run somewhere, but not with its group. home is a volume of the group, if
 // one exists.
 func (c *sharing) checkCommonNode(s *proposed, group []string, home *core.Volume) error {
-	nodes := c.nodesFor(s.spec)
+	nodes := planning.NodesFor(c.r, s.spec)
 	if len(nodes) == 0 || slices.Contains(nodes, home.Node) {
 		return nil
 	}
@@ -237,7 +237,7 @@ func (c *sharing) checkCommonNode(s *proposed, group []string, home *core.Volume
 			WithHint("allow that node, or first: instar volume move %s -to %s", home.Service, nodes[0])
 	}
 	for _, member := range group {
-		theirs := c.nodesFor(c.specOf(member))
+		theirs := planning.NodesFor(c.r, c.specOf(member))
 		nodes = slices.DeleteFunc(nodes, func(node string) bool { return len(theirs) > 0 && !slices.Contains(theirs, node) })
 	}
 	if len(nodes) == 0 {
@@ -245,16 +245,6 @@ func (c *sharing) checkCommonNode(s *proposed, group []string, home *core.Volume
 			strings.Join(group, ", ")).WithHint("one node must have their drivers, and meet all their constraints")
 	}
 	return nil
-}
-
-// nodesFor returns the nodes that have the driver of a spec and meet its constraints.
-func (c *sharing) nodesFor(s *core.Spec) (nodes []string) {
-	for _, t := range planning.ComputeTargets(c.r) {
-		if t.Driver == s.Compute.Driver && cmp.Or(s.Compute.Target, t.Name) == t.Name && t.Violation(s.Constraints) == "" {
-			nodes = append(nodes, t.Node)
-		}
-	}
-	return nodes
 }
 
 // warnOfSameNames warns of a new volume with the name of another one in the set. In a compose file they would be one.

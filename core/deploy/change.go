@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/ensembles"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -47,7 +48,7 @@ type Change struct {
 var (
 	stageComplete = stage{
 		authorize, normalise, checkNewAddresses, pinArtifacts, pinUploads, checkUsers, askDrivers, findSignatures,
-		describeImages, checkMovedVolumes, findOutsideData, sealValues,
+		checkEnsembles, describeImages, checkMovedVolumes, findOutsideData, sealValues,
 	}
 	stagePlan = stage{
 		planDeclaredSecrets, putFoundVolumes, keepDerived, planServices, checkExpected, markDropped, planEnvironments,
@@ -55,6 +56,10 @@ var (
 	stageAdmit = stage{admitPlan}
 	stageWrite = stage{putAddresses, putSignatures, beginRollouts, putReaders, checkTxSize}
 )
+
+func checkEnsembles(_ context.Context, a *attempt) error {
+	return ensembles.Check(a.r, &a.Set, a.warnings)
+}
 
 // stage is a list of steps. The first error ends the change.
 type stage []func(context.Context, *attempt) error
@@ -133,6 +138,7 @@ func (e *Engine) complete(ctx context.Context, c Change, onlyPlan bool) (Change,
 		return c, nil
 	}
 	a := &attempt{Change: c, engine: e, r: e.state.View(), onlyPlan: onlyPlan}
+	a.Set = ensembles.Expand(a.r, a.Set)
 	err := a.run(ctx, stageComplete)
 	a.isComplete = err == nil
 	return a.Change, err

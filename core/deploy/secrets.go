@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/ensembles"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -19,6 +20,8 @@ import (
 func (e *Engine) SetSecret(
 	ctx context.Context, meta core.Meta, name string, set core.NewSecretValue,
 ) (core.Applied, error) {
+	set.Services = ensembles.Members(e.state.View(), set.Services)
+	set.LaterFor = ensembles.Members(e.state.View(), set.LaterFor)
 	if err := e.checkSecret(name, &set); err != nil {
 		return core.Applied{}, err
 	}

@@ -49,6 +49,7 @@ func checkSet(set core.Set, schemas Schemas) []fault {
 		s.startWithout(d)
 		s.adoptions(d)
 		s.single(d)
+		s.ensemble(d)
 	}
 	c.routes()
 	c.environments()

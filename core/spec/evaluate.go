@@ -239,6 +239,9 @@ func (e *evaluation) finish() {
 		e.diags = append(e.diags, e.places.diagnostic(f))
 	}
 	e.warn()
+	if !e.diags.HasErrors() {
+		e.expandEnsembles()
+	}
 }
 
 func (e *evaluation) add(diags hcl.Diagnostics) { e.diags = append(e.diags, diags...) }
@@ -277,6 +280,7 @@ func (e *evaluation) warn() {
 					"for a few seconds. Add health \"http\" { … }.",
 				d.Name), rng)
 		}
+		e.warnEnsemble(d)
 		if d.Scale != nil && !e.diags.HasErrors() {
 			e.warnScale(d)
 		}

@@ -33,7 +33,11 @@ type exporter struct {
 // that is not the same service: the API accepts a few declarations that HCL cannot express.
 func Export(d *core.Declared, configs []core.Config, opts ExportOptions) (text string, warnings []string) {
 	x := &exporter{ExportOptions: opts, spec: &d.Spec}
-	x.block("service", d.Name, func() { x.service(d) })
+	name := d.Name
+	if e := d.Spec.Ensemble; e != nil {
+		name = e.Name
+	}
+	x.block("service", name, func() { x.service(d) })
 	for i := range configs {
 		x.block("config", configs[i].Name, func() { x.config(&configs[i]) })
 	}
@@ -94,7 +98,7 @@ func (x *exporter) service(d *core.Declared) {
 	s := x.spec
 	if s.EveryNode {
 		x.text("instances", core.InstancesEveryNode, "")
-	} else if !d.KeepCount && (d.Scale == nil || d.Scale.Mode == core.ScaleObserves) {
+	} else if !d.KeepCount && s.Ensemble == nil && (d.Scale == nil || d.Scale.Mode == core.ScaleObserves) {
 		x.number("count", d.Count, -1)
 	}
 	if s.Single && exclusiveVolume(s) == "" {
@@ -123,6 +127,7 @@ func (x *exporter) service(d *core.Declared) {
 	x.mounts()
 	x.volumes()
 	x.health()
+	x.ensemble()
 	x.routes()
 	x.optionalBlock("rollout", func() { x.rollout(d.Patch) })
 	x.placement()
@@ -232,16 +237,21 @@ func (x *exporter) volumes() {
 func (x *exporter) health() {
 	var usual core.HealthCheck
 	normaliseHealth(&usual, x.spec.Rollout.Strategy)
-	for _, h := range x.spec.Health {
-		x.block("health", string(h.Type), func() {
+	x.checks("health", x.spec.Health, usual)
+}
+
+// checks writes health checks, or the probes of an ensemble. usual has their defaults.
+func (x *exporter) checks(kind string, checks []core.HealthCheck, usual core.HealthCheck) {
+	for _, h := range checks {
+		x.block(kind, string(h.Type), func() {
 			x.port(h.Port)
 			x.text("path", h.Path, "")
 			x.numbers("status", h.Status)
 			x.command(h.Command)
-			x.duration("interval", h.Interval, defaultInterval)
+			x.duration("interval", h.Interval, usual.Interval.Std())
 			x.duration("timeout", h.Timeout, defaultTimeout)
 			x.duration("healthy_for", h.HealthyFor, usual.HealthyFor.Std())
-			x.number("failures", h.Failures, defaultFailures)
+			x.number("failures", h.Failures, usual.Failures)
 			x.flag("allow_loopback", h.AllowLoopback)
 			x.flag("allow_closed", h.AllowClosed)
 			x.flag("keep_unhealthy", h.KeepUnhealthy)

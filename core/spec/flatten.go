@@ -70,6 +70,7 @@ func flatten(s *core.Spec) []leaf {
 		{sectionMount, f.secretMounts},
 		{sectionMount, f.volumes},
 		{sectionHealth, f.health},
+		{sectionHealth, f.ensemble},
 		{sectionRoute, f.routes},
 		{sectionRollout, f.rollout},
 		{sectionGrace, func(s *core.Spec) { f.duration("grace", s.Grace) }},

@@ -41,9 +41,15 @@ const (
 
 func (s *serviceDecoder) health() {
 	s.spec.MayComplete = s.flag("may_complete")
-	for i, block := range s.content.Blocks.OfType("health") {
+	usual := core.HealthCheck{Interval: core.Duration(defaultInterval), Failures: defaultFailures}
+	s.spec.Health = s.checks(s.content.Blocks.OfType("health"), usual, s.at("health"))
+}
+
+// checks reads health checks, or the probes of an ensemble. usual has their defaults.
+func (s *serviceDecoder) checks(blocks hcl.Blocks, usual core.HealthCheck, at []string) (checks []core.HealthCheck) {
+	for i, block := range blocks {
 		typ := core.CheckType(block.Labels[0])
-		f := s.read(block, healthSchema, s.at("health", strconv.Itoa(i))...)
+		f := s.read(block, healthSchema, below(at, strconv.Itoa(i))...)
 		if !slices.Contains(checkTypes, string(typ)) {
 			s.addError("Unknown kind of health check", unknownCheckType(typ), block.LabelRanges[0])
 			continue
@@ -53,10 +59,10 @@ func (s *serviceDecoder) health() {
 			Path:       f.text("path", ""),
 			Status:     f.integers("status"),
 			Headers:    f.textMap("headers"),
-			Interval:   f.duration("interval", defaultInterval, false),
+			Interval:   f.duration("interval", usual.Interval.Std(), false),
 			Timeout:    f.duration("timeout", defaultTimeout, false),
 			HealthyFor: f.duration("healthy_for", 0, false),
-			Failures:   f.positive("failures", defaultFailures),
+			Failures:   f.positive("failures", usual.Failures),
 		}
 		check.AllowLoopback, check.AllowClosed = f.flag("allow_loopback"), f.flag("allow_closed")
 		check.KeepUnhealthy = f.flag("keep_unhealthy")
@@ -64,11 +70,12 @@ func (s *serviceDecoder) health() {
 			check.Port = s.portOf(f)
 		}
 		if attr, ok := f.content.Attributes["command"]; ok {
-			s.places.put(attr.Expr.Range(), s.at("health", strconv.Itoa(i), "command")...)
+			s.places.put(attr.Expr.Range(), below(at, strconv.Itoa(i), "command")...)
 			check.Command = s.words(attr)
 		}
-		s.spec.Health = append(s.spec.Health, check)
+		checks = append(checks, check)
 	}
+	return checks
 }
 
 func unknownCheckType(typ core.CheckType) string {
@@ -115,21 +122,24 @@ func (s *serviceChecker) health() {
 	}
 
 	for i, h := range s.spec.Health {
-		at := func(name string) []string { return []string{"health", strconv.Itoa(i), name} }
-		s.healthProbe(&h, at)
-		s.status(h.Status, at("status")...)
-		s.duration("interval", h.Interval, 100*time.Millisecond, time.Hour, at("interval")...)
-		s.duration("timeout", h.Timeout, time.Millisecond, time.Hour, at("timeout")...)
-		s.duration("healthy_for", h.HealthyFor, time.Millisecond, 24*time.Hour, at("healthy_for")...)
-		if h.HealthyFor >= s.spec.Rollout.ProgressDeadline {
-			s.fault("Rollouts would always fail",
-				fmt.Sprintf(
-					"An instance must pass its check for %s (healthy_for), but a rollout fails after %s (progress_deadline).",
-					h.HealthyFor, s.spec.Rollout.ProgressDeadline), at("healthy_for")...)
-		}
-		if h.Failures < 1 || h.Failures > 100 {
-			s.fault("Out of range", fmt.Sprintf("failures must be between 1 and 100, not %d.", h.Failures), at("failures")...)
-		}
+		s.healthCheck(h, func(name string) []string { return []string{"health", strconv.Itoa(i), name} })
+	}
+}
+
+func (s *serviceChecker) healthCheck(h core.HealthCheck, at func(name string) []string) {
+	s.healthProbe(&h, at)
+	s.status(h.Status, at("status")...)
+	s.duration("interval", h.Interval, 100*time.Millisecond, time.Hour, at("interval")...)
+	s.duration("timeout", h.Timeout, time.Millisecond, time.Hour, at("timeout")...)
+	s.duration("healthy_for", h.HealthyFor, time.Millisecond, 24*time.Hour, at("healthy_for")...)
+	if h.HealthyFor >= s.spec.Rollout.ProgressDeadline {
+		s.fault("Rollouts would always fail",
+			fmt.Sprintf(
+				"An instance must pass its check for %s (healthy_for), but a rollout fails after %s (progress_deadline).",
+				h.HealthyFor, s.spec.Rollout.ProgressDeadline), at("healthy_for")...)
+	}
+	if h.Failures < 1 || h.Failures > 100 {
+		s.fault("Out of range", fmt.Sprintf("failures must be between 1 and 100, not %d.", h.Failures), at("failures")...)
 	}
 }
 

@@ -43,6 +43,7 @@ func Normalise(d *core.Declared) {
 	for i := range s.Health {
 		normaliseHealth(&s.Health[i], s.Rollout.Strategy)
 	}
+	normaliseEnsemble(s)
 	normalisePlacement(s)
 	normaliseMetrics(s)
 	normaliseTasks(s)

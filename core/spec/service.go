@@ -35,6 +35,7 @@ var serviceSchema = &hcl.BodySchema{
 		{Type: "health", LabelNames: []string{"type"}},
 		{Type: "route", LabelNames: []string{"name"}},
 		{Type: "rollout"},
+		{Type: "ensemble"},
 		{Type: "constraint"},
 		{Type: "spread"},
 		{Type: "metrics"},
@@ -80,6 +81,7 @@ func (e *evaluation) service(block *hcl.Block) {
 	s.resources()
 	s.mounts()
 	s.health()
+	s.ensemble()
 	s.routes()
 	s.rollout()
 	s.placement()

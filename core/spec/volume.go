@@ -228,6 +228,9 @@ func (s *serviceChecker) notInVolume(volumes map[string]bool, name, what string,
 
 // singleBecause says why a service must run once.
 func singleBecause(s *core.Spec) string {
+	if s.Ensemble != nil {
+		return "Each member of an ensemble runs once"
+	}
 	if name := exclusiveVolume(s); name != "" {
 		return fmt.Sprintf("The volume %q is not shared", name)
 	}

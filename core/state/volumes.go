@@ -191,7 +191,14 @@ func DesiredVolumes(r Reader, service string) (volumes []core.Volume) {
 // InterruptedAt returns the node with the data of a service if its drain stops the service; empty: there is none.
 func InterruptedAt(r Reader, service string) string {
 	for _, vol := range DesiredVolumes(r, service) {
-		if member, _ := Members.Get(r, vol.Node); member.Drain != nil && member.Drain.Interrupt {
+		member, _ := Members.Get(r, vol.Node)
+		if member.Drain == nil {
+			continue
+		}
+
+		move, _ := VolumeMoveOf(r, service)
+		staysInPlace := EnsembleOf(r, service) != nil && !move.IsActive()
+		if member.Drain.Interrupt || staysInPlace {
 			return vol.Node
 		}
 	}

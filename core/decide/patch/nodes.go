@@ -39,6 +39,8 @@ type Machine struct {
 	Serves []string // the services with a healthy instance on the node
 	Down   []string // those of PatchNode.Served that do not serve now
 
+	Primaries int // how many ensembles have their primary on the node
+
 	core.Machine
 	Known bool     // the installed packages have been compared with the advisories, or will not be
 	Open  []string // the current vulnerabilities of the machine
@@ -90,10 +92,10 @@ type nodes struct {
 	wake   time.Time
 }
 
-// begin drains the next node, the leader last. It waits for a node that the cluster needs now, unless there is another
-// one.
+// begin drains the next node, those with primaries and the leader last. It waits for a node that the cluster needs now,
+// unless there is another one.
 func (a *nodes) begin() {
-	chosen, leads := -1, false
+	chosen, leads, primaries := -1, false, 0
 	for i := range a.Nodes {
 		n := &a.Nodes[i]
 		if n.State != core.StepReady {
@@ -108,8 +110,8 @@ func (a *nodes) begin() {
 		case m.Window != "" && !a.AnyTime:
 			n.Note = "it waits: " + m.Window
 			a.wake = earlier(a.wake, m.Opens)
-		case chosen < 0 || leads && !m.Leads:
-			chosen, leads = i, m.Leads
+		case chosen < 0, m.Primaries < primaries, m.Primaries == primaries && leads && !m.Leads:
+			chosen, leads, primaries = i, m.Leads, m.Primaries
 			n.Note = ""
 		default:
 			n.Note = ""

@@ -18,6 +18,7 @@ type Situation struct {
 	Rollout *core.Rollout  // the rollout of the step
 	Spec    core.PatchSpec // the service's patch block
 	Was, Is Contents       // the contents of the artifacts From and To
+	After   []string       // the services that go first, because this one is the primary of their ensemble
 
 	Derivation Derivation // of a step that may derive
 	Evidence   *Evidence  // for a derived To; nil: not known yet
@@ -80,6 +81,9 @@ func nextWave(p *core.Patch, situations []Situation, now time.Time) (begin []int
 		if s.State != core.StepReady || len(begin) == most {
 			continue
 		}
+		goesFirst := func(other core.PatchStep) bool {
+			return !other.State.Over() && slices.Contains(situations[i].After, other.Service)
+		}
 		is, begins := InWindow(situations[i].Spec.Windows, now)
 		switch {
 		case !is && !p.AnyTime:
@@ -87,6 +91,8 @@ func nextWave(p *core.Patch, situations []Situation, now time.Time) (begin []int
 			wake = earlier(wake, begins)
 		case situations[i].Busy != "":
 			s.Note = "it waits: " + situations[i].Busy
+		case slices.ContainsFunc(p.Steps, goesFirst):
+			s.Note = "it waits: the primary goes last"
 		default:
 			begin = append(begin, i)
 		}

@@ -77,6 +77,9 @@ func (r *Request) exclusion(t *Target) (one, several string) {
 				", which is on " + v.Node
 		}
 	}
+	if len(r.Volumes) == 0 && slices.Contains(r.Apart, t.Node) {
+		return "has another member of its ensemble", "have other members of its ensemble"
+	}
 	if t.Closed != "" && (len(r.Volumes) == 0 || !r.Volumes[0].DespiteDrain) { // all volumes are on this node
 		return "is " + t.Closed, "are " + t.Closed
 	}

@@ -35,6 +35,9 @@ type Request struct {
 	// Avoid are nodes that get an instance only if no other has room.
 	Avoid []string
 
+	// Apart are the nodes of the other members of an ensemble. They get no instance, unless its data is there.
+	Apart []string
+
 	// Volumes are data that the instances need, each on one node.
 	Volumes []Volume
 

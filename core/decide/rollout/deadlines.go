@@ -30,7 +30,7 @@ func (p *planner) recreateTimeout(r *core.Rollout) time.Duration {
 	if d := spec.Rollout.StartDeadline.Std(); d > 0 {
 		return d
 	}
-	if len(spec.Routes)+len(p.v.spec(r.From).Routes) == 0 {
+	if len(spec.Routes)+len(p.v.spec(r.From).Routes) == 0 || p.v.Ensemble != nil {
 		return progressTimeout(spec)
 	}
 	return min(holdTimeout(spec), progressTimeout(spec))

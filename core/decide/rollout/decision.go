@@ -28,6 +28,8 @@ type Decision struct {
 	RemoveRoutes []string
 	// RemoveService: the objects of the service must be deleted, because all its instances and routes are gone.
 	RemoveService bool
+	// RollCall: the members of the service's ensemble must repeat their probes.
+	RollCall bool
 
 	// Wake is when Plan must be called again if nothing changes before; zero: not at all.
 	Wake time.Time
@@ -48,7 +50,7 @@ type Create struct {
 // Empty reports whether there is nothing to write.
 func (d *Decision) Empty() bool {
 	return d.Service == nil && d.Rollout == nil && len(d.Routes) == 0 && len(d.Instances) == 0 && len(d.Create) == 0 &&
-		len(d.Runs) == 0 && d.Snapshot == nil &&
+		len(d.Runs) == 0 && d.Snapshot == nil && !d.RollCall &&
 		len(d.Forget) == 0 && len(d.RemoveRoutes) == 0 && !d.RemoveService
 }
 
@@ -102,6 +104,8 @@ func (p *planner) setVerb() {
 		if d.Reason == "" {
 			d.Verb = core.VerbRolloutContinue
 		}
+	case d.RollCall:
+		d.Verb, d.Reason = core.VerbInstanceRollCall, p.service.Name+" is about to stop"
 	case len(d.Routes) > 0:
 		d.Verb = core.VerbRouteUpdate
 	case len(d.RemoveRoutes) > 0:

@@ -16,6 +16,10 @@ import (
 // one that the instance has.
 func (p *planner) drain(indexes []int, reason string) {
 	for _, i := range indexes {
+		if p.v.Ensemble != nil {
+			p.stopMember(i, reason)
+			continue
+		}
 		if p.isUnrouted(i) {
 			p.destroy(i, reason)
 			continue
@@ -171,6 +175,10 @@ func (p *planner) canAnswer(inst *Instance) bool {
 // or a target cannot be controlled. An instance that must end before its successor starts should serve until then, or
 // requests would wait for that node.
 func (p *planner) awaitsTrafficNode() bool {
+	if p.v.Ensemble != nil {
+		return false // a member has no drain
+	}
+
 	isUseful := slices.ContainsFunc(p.v.Instances, func(inst Instance) bool { return p.canAnswer(&inst) })
 	for i := range p.v.Routes {
 		for _, t := range p.v.targetsOf(&p.v.Routes[i].Spec) {

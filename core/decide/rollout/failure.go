@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -47,7 +48,7 @@ func (p *planner) failBeforeSwitch(r *core.Rollout) (failed bool) {
 		Message: fmt.Sprintf("%d of %d instances became healthy in %s", g.count(classHealthy), needed, within),
 	}
 	if g.count(classHealthy) >= needed {
-		why := p.routesLag()
+		why := cmp.Or(p.unreadyMember(), p.routesLag())
 		if why == "" {
 			why = "the smoke checks have no result"
 		}

@@ -52,6 +52,7 @@ func (p *planner) reconcileInstances(roles map[int]role) {
 	p.reportDrift(roles)
 	p.drainInterrupted()
 	p.drainShutDown()
+	p.reconcileMember()
 	for _, revision := range sortedKeys(p.groups) {
 		if _, ok := roles[revision]; ok {
 			continue

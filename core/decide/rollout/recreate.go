@@ -119,6 +119,7 @@ func (p *planner) prepareRecreate(r *core.Rollout) (entered bool) {
 			ready++
 		}
 	}
+	p.pauseDeadline(r, ready >= needed)
 	if ready < needed {
 		p.wait("%d of %d instances of revision %d are prepared%s", ready, needed, r.To, p.failureDetail(r.To))
 		return false
@@ -127,7 +128,7 @@ func (p *planner) prepareRecreate(r *core.Rollout) (entered bool) {
 		p.wait("an instance must end first%s", why)
 		return false
 	}
-	if p.group(r.From).healthy() > 0 && p.awaitsTrafficNode() {
+	if p.group(r.From).healthy() > 0 && p.awaitsTrafficNode() || p.awaitsTurn() {
 		return false
 	}
 	if ready, failure := p.prepareSnapshot(r); failure != nil {
@@ -154,7 +155,7 @@ func (p *planner) replaceSingle(revision int) {
 			if c == classUnhealthy && p.v.Instances[i].Status.Unreached {
 				continue
 			}
-			if c == classReplacing && p.awaitsTrafficNode() {
+			if c == classReplacing && (p.awaitsTrafficNode() || p.awaitsDriftOfOthers(&p.v.Instances[i])) {
 				continue
 			}
 			reason := p.replacementReason(i)

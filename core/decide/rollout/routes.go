@@ -101,6 +101,7 @@ func (p *planner) desiredRoutes(roles map[int]role) map[string]core.Route {
 	p.clearListeners(desired)
 	p.addUndeclared(desired)
 	p.addEarlyEndpoints(desired, noneServes)
+	p.linkMember(desired)
 	return desired
 }
 

@@ -153,6 +153,10 @@ func (p *planner) verify(r *core.Rollout) (entered bool) {
 		p.wait("%d of %d instances of revision %d are healthy%s", healthy, needed, r.To, p.failureDetail(r.To))
 		return false
 	}
+	if why := p.unreadyMember(); why != "" {
+		p.wait("%s", why)
+		return false
+	}
 	// Tasks and smoke checks may call the other services of an environment, from any node.
 	if e := r.Environment; e != nil && e.Passed < core.PointHealthy && !p.isPreviewInEffect(r) ||
 		!p.passes(r, core.PointHealthy) {
@@ -290,6 +294,9 @@ func (p *planner) bake(r *core.Rollout) (entered bool) {
 	}
 	if p.service.Count > 0 && p.group(r.To).healthy() == 0 {
 		p.wait("no instance of revision %d is healthy%s", r.To, p.failureDetail(r.To))
+		return false
+	}
+	if p.awaitsMembers(r) {
 		return false
 	}
 	if promoted := r.Canary != nil && r.Canary.Promoted != ""; !promoted && !p.passesAnalysis(r) {

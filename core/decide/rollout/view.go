@@ -40,6 +40,8 @@ type View struct {
 	Awaits []string
 	// Turn is that of Rollout in the release of several services.
 	Turn Turn
+	// Ensemble is nil unless the service is a member of one.
+	Ensemble *Ensemble
 	// Shutdown is the zero value unless a machine shuts down, or Rollout is suspended.
 	Shutdown Shutdown
 	// OthersStarting: another service is still starting. This one may depend on it.

@@ -121,7 +121,9 @@ func Drained(view *state.View, node string, now time.Time) (core.DrainView, erro
 	}
 	pinned := planning.Pinned(view, node)
 	for _, service := range slices.Sorted(maps.Keys(left)) {
-		left[service].Pinned = pinned[service]
+		if state.EnsembleOf(view, service) == nil { // a member stops in place
+			left[service].Pinned = pinned[service]
+		}
 		if out.Drain != nil {
 			left[service].Waiting = cmp.Or(waits[service], planning.Waiting(view, service, now))
 		}
@@ -129,7 +131,8 @@ func Drained(view *state.View, node string, now time.Time) (core.DrainView, erro
 	}
 	if out.Drain != nil {
 		out.Volumes, out.Keeps = planning.StayingVolumes(view, node), planning.OtherDataOn(view, node)
-		out.Done = len(out.Left) == 0 && (len(out.Volumes) == 0 || out.Drain.Interrupt)
+		mustMove := func(v core.DrainVolume) bool { return state.EnsembleOf(view, v.Service) == nil }
+		out.Done = len(out.Left) == 0 && (!slices.ContainsFunc(out.Volumes, mustMove) || out.Drain.Interrupt)
 	}
 	return out, nil
 }

@@ -59,6 +59,9 @@ func (m Move) Target(r state.Reader) (string, *core.Error) {
 		}
 	}
 	requests[0].Avoid = m.Avoid
+	if e := state.EnsembleOf(r, m.Service); e != nil && (m.To == "" || !e.AllowTogether) {
+		requests[0].Apart = nodesOfOthers(r, m.Service, e)
+	}
 	node, failed := nodeForAll(r, requests, targets)
 	if failed != nil {
 		where := "no other node can run service " + failed.service
@@ -134,14 +137,15 @@ func DescribeMove(r state.Reader, service string, drain *core.Drain) string {
 }
 
 // keepDrainedNodeOpen hides the drain of the node that has the service's data from the planner. The move replaces the
-// instance when the data is ready on another node.
+// instance when the data is ready on another node. A member of an ensemble that stays needs no replacement.
 func keepDrainedNodeOpen(r state.Reader, v *rollout.View) {
 	if len(v.Nodes) == 0 {
 		return
 	}
 	for _, vol := range state.DesiredVolumes(r, v.Service.Name) {
 		node := v.Nodes[vol.Node]
-		if node.DrainReason == "" || !state.MovesVolumesAway(r, vol.Node) {
+		staysInPlace := v.Ensemble != nil && !v.Ensemble.Self.Drained.IsZero()
+		if node.DrainReason == "" || !state.MovesVolumesAway(r, vol.Node) && !staysInPlace {
 			continue
 		}
 		node.DrainReason = ""
@@ -157,6 +161,7 @@ func NodeForData(r state.Reader, service string) (node, why string) {
 	if revision, runs := state.Revisions.Get(r, core.RevisionID(service, svc.Revision)); runs {
 		request = Request(r, service, revision.Number, 1, &revision.Spec)
 		request.Volumes = nil
+		request.Avoid, request.Apart = append(request.Avoid, request.Apart...), nil // a smaller site must still serve
 	} else if len(targets) > 0 {
 		request.Driver = targets[0].Driver
 	}

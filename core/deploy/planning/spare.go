@@ -94,7 +94,9 @@ func fitsElsewhere(spec *core.Spec, targets []place.Target, node string) bool {
 func Alone(r state.Reader, node string) string {
 	pinned := Pinned(r, node)
 	for _, service := range slices.Sorted(maps.Keys(pinned)) {
-		return fmt.Sprintf("service %s cannot leave node %s, as %s", service, node, pinned[service])
+		if state.EnsembleOf(r, service) == nil { // the other members go on
+			return fmt.Sprintf("service %s cannot leave node %s, as %s", service, node, pinned[service])
+		}
 	}
 	routes := SoleRoutes(r, node)
 	if len(routes) == 0 {

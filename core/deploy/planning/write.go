@@ -51,6 +51,7 @@ func (w *Writer) Full(tx *state.Tx) bool {
 // Write writes a decision about the service of a view.
 func (w *Writer) Write(tx *state.Tx, view *rollout.View, d *rollout.Decision) {
 	name := view.Service.Name
+	defer w.writeTurn(tx, view, d)
 	if d.Service != nil {
 		state.Services.Put(tx, name, *d.Service)
 	} else {

@@ -90,6 +90,11 @@ func (c *controller) changed(changes []state.Change) {
 		if change.Service != "" {
 			c.queue.Add(change.Service, change.Seq)
 		}
+		if change.Kind == core.KindInstanceStatus || change.Kind == core.KindRollout {
+			for _, member := range state.EnsembleOf(view, change.Service).Members() {
+				c.queue.Add(member, change.Seq)
+			}
+		}
 	}
 }
 

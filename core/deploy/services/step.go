@@ -75,7 +75,8 @@ func (c *controller) step(ctx context.Context, name string, cause uint64) (s ste
 			c.turns.end(name)
 			return nil
 		}
-		view.DeferDrift = !c.turns.has(name, view.HasDrift(), nodeCount.Of(tx), p.writer.Now)
+		needsTurn := view.HasDrift() && view.Ensemble == nil // members have turns of their own
+		view.DeferDrift = !c.turns.has(name, needsTurn, nodeCount.Of(tx), p.writer.Now)
 		d := rollout.Plan(view, p.writer.Now)
 		s.wake, s.moved, waiting = d.Wake, d.Rollout != nil || len(d.Create) > 0, d.Waiting
 		tx.Describe(d.Verb, d.Reason)

@@ -122,8 +122,10 @@ func (f *Feature) renew(ctx context.Context, service, reason string) (bool, erro
 	meta := core.VerbServicePatch.By(patch.Principal, reason)
 	found := f.signaturesOf(ctx, &rev, next)
 	_, err = f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
-		_, err := f.replaceArtifact(ctx, tx, meta, &rev, next, found)
-		return err
+		if _, err := f.replaceArtifact(ctx, tx, meta, &rev, next, found); err != nil {
+			return err
+		}
+		return f.renewOthers(ctx, tx, meta, &rev, next, found)
 	})
 	return err == nil, err
 }
@@ -147,6 +149,7 @@ func (f *Feature) Repave(ctx context.Context, service string) (replaced int, err
 		if err := f.Engine.AdmitRepeat(ctx, tx, core.VerbInstanceRepave.By(patch.Principal, reason), service); err != nil {
 			return err
 		}
+		ids = append(ids, instancesOfOthers(tx, service)...)
 		for _, id := range ids {
 			inst, _ := state.Instances.Get(tx, id)
 			inst.Reason = reason

@@ -137,9 +137,11 @@ func (f *Feature) replaceArtifact(
 }
 
 // wasTakenBack reports whether automatic patches must leave an artifact alone, because a service has had it and has
-// gone back.
+// gone back. What has failed on one member of an ensemble must not reach the next.
 func wasTakenBack(r state.Reader, service string, digest core.Digest) bool {
-	return hasFailed(r, service, digest) || hasReturnedFrom(r, service, digest)
+	return slices.ContainsFunc(append(state.EnsembleOf(r, service).Members(), service), func(name string) bool {
+		return hasFailed(r, name, digest) || hasReturnedFrom(r, name, digest)
+	})
 }
 
 // hasReturnedFrom reports whether a service has got an artifact after its current one. It then has returned to the

@@ -151,6 +151,9 @@ func (f *Feature) advanceNodes(ctx context.Context, id string) (wake time.Time, 
 		next, orders, again := patch.AdvanceNodes(was,
 			func(node string) patch.Machine { return f.machine(tx, &was, node) }, f.Now())
 		wake = again
+		if next.State == core.PatchRunning && len(state.Ensembles(tx)) > 0 {
+			wake = f.Now().Add(checkMembersEvery)
+		}
 		f.executeOrders(tx, &next, orders)
 		interruptDrained(tx, &next)
 		if !samePatch(&was, &next) {
@@ -200,7 +203,7 @@ func (f *Feature) machine(r state.Reader, p *core.Patch, node string) patch.Mach
 	member, _ := state.Members.Get(r, node)
 	m.Drained, m.Gone = member.Drain != nil, member.State != core.MemberActive
 	m.Window, m.Opens = closedWindow(r, node, f.Now())
-	m.Serves = servicesOn(r, node)
+	m.Serves, m.Primaries = servicesOn(r, node), countPrimaries(r, node)
 	m.Down = stoppedServices(r, p, node, m.Serves)
 	if m.Drained {
 		m.Runs = remainingInstances(f.State.View(), node, f.Now())
@@ -219,7 +222,7 @@ func servicesOn(r state.Reader, node string) (names []string) {
 	standings := state.StandingsOf(r)
 	for _, inst := range state.Instances.By(r, state.ByNode, node) {
 		status, _ := standings.Of(&inst)
-		if inst.Run == "" && inst.Desired == core.DesiredRun && status.Healthy {
+		if inst.Run == "" && inst.Desired == core.DesiredRun && status.Healthy && !isUnready(r, inst.Service) {
 			names = append(names, inst.Service)
 		}
 	}
@@ -240,7 +243,7 @@ func stoppedServices(r state.Reader, p *core.Patch, node string, serves []string
 			continue
 		}
 		revision, _ := state.Revisions.Get(r, core.RevisionID(name, svc.Active))
-		isDown := svc.Count > 0 && state.ServingOf(r, &svc).Healthy == 0
+		isDown := svc.Count > 0 && (state.ServingOf(r, &svc).Healthy == 0 || isUnready(r, name))
 		if revision.Spec.EveryNode || isDown {
 			names = append(names, name)
 		}
@@ -280,7 +283,7 @@ func (f *Feature) reasonToWait(r state.Reader, p *core.Patch, node string) strin
 	if reason := planning.Alone(r, node); reason != "" && !p.Interrupt {
 		return reason + ". To continue anyway: instar patch run " + p.ID + " -interrupt"
 	}
-	return ""
+	return planning.NeededByEnsemble(r, node)
 }
 
 // unhealthyReason returns why a node is not healthy; empty: it is.
@@ -321,6 +324,8 @@ func remainingInstances(r *state.View, node string, now time.Time) string {
 		return "service " + left.Service + " waits for " + left.Waiting
 	case left.Ending == left.Instances, left.Pinned != "" && drained.Drain != nil && drained.Drain.Interrupt:
 		return "instances of service " + left.Service + " are being stopped"
+	case state.EnsembleOf(r, left.Service) != nil:
+		return "service " + left.Service + " waits: " + cmp.Or(left.Waiting, "its turn")
 	case left.Waiting != "":
 		return "instances of service " + left.Service + " are being replaced on other nodes: " + left.Waiting
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/instarhq/instar/core/decide/patch"
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/compliance"
+	"github.com/instarhq/instar/core/deploy/ensembles"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
@@ -101,7 +102,7 @@ func (f *Feature) startServices(ctx context.Context, meta core.Meta, request cor
 func (f *Feature) findAffected(
 	ctx context.Context, r state.Reader, request *core.PatchRequest,
 ) ([]core.Revision, error) {
-	names := slices.Compact(slices.Sorted(slices.Values(request.Services)))
+	names := slices.Compact(slices.Sorted(slices.Values(ensembles.Members(r, request.Services))))
 	if len(names) == 0 {
 		for name := range state.Services.All(r) {
 			names = append(names, name)
@@ -189,7 +190,7 @@ const noteTakenBack = "the newest replacement has failed before, or was taken ba
 // situations returns the input for the steps of a patch from a state.
 func (f *Feature) situations(r state.Reader) func(*core.PatchStep) patch.Situation {
 	return func(s *core.PatchStep) patch.Situation {
-		var out patch.Situation
+		out := patch.Situation{After: replicasOf(r, s.Service)}
 		rev, _ := state.Revisions.Get(r, core.RevisionID(s.Service, s.Revision))
 		if serving, err := servingRevision(r, s.Service); err == nil {
 			out.Serves = serving.Spec.Artifact.Digest

@@ -45,6 +45,8 @@ type worker struct {
 
 	hidden atomic.Pointer[archive.Hider] // see hider
 
+	rollCalls chan time.Time // see passRollCall
+
 	freezes  health.Freezes // for snapshots of volumes
 	freezing sync.Mutex     // a snapshot and the round of a copy take turns
 	deadline time.Duration  // see askForTime; used by create, and then by keepGuarded
@@ -63,7 +65,7 @@ func newWorker(
 	w := &worker{
 		id: inst.ID, agent: a, target: c, log: c.log.With("instance", inst.ID),
 		wake: make(chan struct{}, 1), turn: make(chan struct{}), done: make(chan struct{}), inst: inst, status: status,
-		activeCtx: ctx,
+		activeCtx: ctx, rollCalls: make(chan time.Time, 1),
 	}
 	w.droppedCtx, w.drop = context.WithCancel(ctx)
 	w.wantedCtx, w.unwant = context.WithCancel(w.droppedCtx)
@@ -108,6 +110,7 @@ func (w *worker) release() { w.unwant(); w.drop() }
 func (w *worker) setDesired(inst core.Instance) {
 	w.mu.Lock()
 	w.inst = inst
+	w.passRollCall()
 	w.mu.Unlock()
 	if !inst.Waits {
 		w.turned.Do(func() { close(w.turn) })

@@ -26,6 +26,7 @@ func (w *worker) serve(ctx context.Context) {
 	checks.Go(func() { w.keepGuarded(ctx) })
 	if !w.isTask() {
 		checks.Go(func() { w.check(ctx) })
+		checks.Go(func() { w.probeMember(ctx) })
 	}
 	for {
 		select {

@@ -19,6 +19,9 @@ type exportInput struct {
 
 func (h Services) export(_ context.Context, in *exportInput) (core.Export, error) {
 	v := h.State.View()
+	if e := state.EnsembleNamed(v, in.Service); e != nil {
+		in.Service = e.Members()[0]
+	}
 	svc, err := state.Services.Find(v, in.Service)
 	if err != nil {
 		return core.Export{}, err

@@ -97,6 +97,9 @@ func (u commands) drainWait(c *cli.Context, api *client.Client, node string, ser
 		for _, l := range v.Left {
 			moved[l.Service] = served[l.Service]
 		}
+		for _, vol := range v.Volumes {
+			delete(moved, vol.Service)
+		}
 		if v.Drain != nil && v.Drain.Interrupt { // some of them stay stopped
 			clear(moved)
 		}
