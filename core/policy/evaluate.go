@@ -63,8 +63,8 @@ func (q *Question) findException(policy string, names ...string) string {
 
 // declaredName returns the name of a member's ensemble, so that a service escapes no policy by becoming one.
 func (s *Service) declaredName() string {
-	if e := s.Declared.Spec.Ensemble; e != nil {
-		return e.Name
+	if spec := s.Declared.Spec; spec != nil && spec.Ensemble != nil {
+		return spec.Ensemble.Name
 	}
 	return s.Name
 }
