@@ -7,6 +7,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/ensembles"
+	"github.com/instarhq/instar/core/deploy/rights"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -80,6 +81,7 @@ type attempt struct {
 }
 
 func (a *attempt) run(ctx context.Context, stages ...stage) error {
+	ctx = rights.WithMembers(ctx, a.engine.state, a.Set.Services...)
 	for _, step := range slices.Concat(stages...) {
 		if err := step(ctx, a); err != nil {
 			return err

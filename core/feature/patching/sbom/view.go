@@ -83,6 +83,9 @@ func findArtifact(r state.Reader, name string, revision int) (driver string, art
 	if machine, there := state.Machines.Get(r, name); there && machine.Packages != "" {
 		return core.MachineBills, core.Artifact{Source: machine.System, Digest: machine.Packages}, nil
 	}
+	if err := state.CheckNotEnsemble(r, name); err != nil {
+		return "", core.Artifact{}, err
+	}
 	var found []core.BillView
 	all := views(r)
 	for _, id := range slices.Sorted(maps.Keys(all)) {
