@@ -134,7 +134,7 @@ func newerData(r state.Reader, service string, revision int, spec *core.Spec) []
 	if earlier != nil {
 		*earlier = state.WithLoss(r, *earlier)
 	}
-	return []string{rollout.DescribeNewerData(revision, writer, volumes, earlier)}
+	return []string{rollout.DescribeNewerData(state.DeclaredName(r, service), revision, writer, volumes, earlier)}
 }
 
 // SnapshotOfSwitch returns the volume snapshot of the latest rollout that has replaced a revision, or nil. Other

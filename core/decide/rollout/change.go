@@ -26,6 +26,10 @@ func Scale(v View, count int) (Change, error) {
 		return Change{}, core.Errorf(core.CodeInvalid, "service %q cannot have %d instances", v.Service.Name, count).
 			WithObject(core.KindService, v.Service.Name).WithHint("give a count of 0 or more")
 	}
+	if name := v.declaredName(); name != v.Service.Name && count > 1 {
+		return Change{}, core.Errorf(core.CodeInvalid, "the size of the ensemble %q is fixed", name).
+			WithObject(core.KindService, v.Service.Name).WithHint("the count is that of each member: 0 stops it, 1 starts it")
+	}
 	if v.limitCount(v.Service.Revision, count) != count {
 		return Change{}, core.Errorf(core.CodeInvalid, "service %q cannot have %d instances: %s",
 			v.Service.Name, count, core.SingleReason).

@@ -31,8 +31,8 @@ func CommonData(service string, newer, older *core.Spec) (ids []string) {
 }
 
 // DescribeNewerData says that revision older gets volumes that revision newer has had, and where their earlier data is.
-// earlier is the snapshot from before newer; nil: none.
-func DescribeNewerData(older, newer int, volumes []string, earlier *core.VolumeSnapshot) string {
+// earlier is the snapshot from before newer; nil: none. name is that of the service, or of its ensemble.
+func DescribeNewerData(name string, older, newer int, volumes []string, earlier *core.VolumeSnapshot) string {
 	text := fmt.Sprintf("revision %d gets the data of %s as revision %d has left it", older, english.And(volumes), newer)
 
 	missing := slices.Clone(volumes)
@@ -44,13 +44,21 @@ func DescribeNewerData(older, newer int, volumes []string, earlier *core.VolumeS
 
 	if len(missing) < len(volumes) {
 		text += fmt.Sprintf("; to return to the data from before rollout %s: `instar volume restore %s %s`",
-			earlier.Rollout, earlier.Service, earlier.Name)
+			earlier.Rollout, name, earlier.Name)
 	}
 	if len(missing) > 0 {
 		text += fmt.Sprintf("; there is no snapshot of %s from that rollout, so look for earlier data with "+
 			"`instar volume snapshot list` and `instar backup list`", english.And(missing))
 	}
 	return text
+}
+
+// declaredName returns the name that hints use: that of a member's ensemble, or else of the service.
+func (v *View) declaredName() string {
+	if e := v.spec(v.Service.Revision).Ensemble; e != nil {
+		return e.Name
+	}
+	return v.Service.Name
 }
 
 // withDataNote adds to the cause of a rollback that From gets data that To has had, unless that data is being restored.
@@ -61,6 +69,6 @@ func (p *planner) withDataNote(r *core.Rollout, cause *core.Failure) *core.Failu
 	}
 
 	noted := *cause
-	noted.Message += "; " + DescribeNewerData(r.From, r.To, volumes, p.v.Data.Snapshot)
+	noted.Message += "; " + DescribeNewerData(p.v.declaredName(), r.From, r.To, volumes, p.v.Data.Snapshot)
 	return &noted
 }

@@ -45,7 +45,7 @@ func Rollback(v View, to int, history []core.Rollout, reason string, now time.Ti
 	if err := checkNotDeleted(&v); err != nil {
 		return Change{}, err
 	}
-	name, expected := v.Service.Name, v.expectedRevision()
+	name, expected := v.declaredName(), v.expectedRevision()
 	if to == 0 {
 		last := newestDeploy(history)
 		switch {
@@ -55,7 +55,7 @@ func Rollback(v View, to int, history []core.Rollout, reason string, now time.Ti
 				WithObject(core.KindService, name).
 				WithHint("name a revision with `instar rollback %s -to N`; `instar service history %s` lists them", name, name)
 		case last.To != expected:
-			return Change{Service: v.Service, Goal: expected, Note: undoneNote(last, expected)}, nil
+			return Change{Service: v.Service, Goal: expected, Note: undoneNote(name, last, expected)}, nil
 		case last.From == 0 && v.Service.Active != 0:
 			return Change{}, core.Errorf(core.CodeConflict, "service %q has no revision before %d", name, last.To).
 				WithObject(core.KindService, name).
@@ -65,7 +65,8 @@ func Rollback(v View, to int, history []core.Rollout, reason string, now time.Ti
 	}
 	if to != 0 && v.Specs[to] == nil {
 		return Change{}, core.Errorf(core.CodeNotFound, "service %q has no revision %d", name, to).
-			WithObject(core.KindRevision, core.RevisionID(name, to)).WithHint("`instar service history %s` lists them", name)
+			WithObject(core.KindRevision, core.RevisionID(v.Service.Name, to)).
+			WithHint("`instar service history %s` lists them", name)
 	}
 	r := v.currentRollout()
 	switch {
@@ -118,14 +119,14 @@ func newestDeploy(history []core.Rollout) (last *core.Rollout) {
 
 // undoneNote says that the newest deploy has no effect any more, which revision serves, and how to return to another
 // one.
-func undoneNote(last *core.Rollout, active int) string {
+func undoneNote(name string, last *core.Rollout, active int) string {
 	how := "has been undone already"
 	if last.Phase == core.RolloutFailed {
 		how = "failed and changed nothing"
 	}
 	now := "no revision serves"
 	if active != 0 {
-		now = fmt.Sprintf("revision %d serves; for another one: instar rollback %s -to N", active, last.Service)
+		now = fmt.Sprintf("revision %d serves; for another one: instar rollback %s -to N", active, name)
 	}
 	return fmt.Sprintf("the newest deploy, to revision %d, %s; %s", last.To, how, now)
 }

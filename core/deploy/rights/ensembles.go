@@ -87,7 +87,7 @@ func whyGranted(r state.Reader, ensemble, member string) string {
 	}
 
 	for name, secret := range state.Secrets.All(r) {
-		if isForeign(secret.Services...) {
+		if secret.Removed.IsZero() && isForeign(secret.Services...) {
 			return "it would get the secret " + name
 		}
 	}

@@ -59,13 +59,16 @@ func (s *step) advanceVolumeSnapshot(v *core.VolumeSnapshot) {
 		s.endVolumeSnapshot(v, core.VolumeFailed, why)
 		return
 	}
+	if s.awaitsTurn(v) {
+		return
+	}
 	switch v.State {
 	case core.VolumeReady:
 		if v.Live {
 			s.prepareLive(v)
 		} else if why := s.obsoleteReason(v); why != "" {
 			s.endVolumeSnapshot(v, core.VolumeFailed, why)
-		} else if s.freeData(v.Has, "snapshot "+v.ID()+" of its data") {
+		} else if s.freeData(v.Has, snapshotReason(v)) {
 			v.State, v.Taken = core.VolumeSaving, s.now
 			s.putVolumeSnapshot(v, core.VerbVolumeSave, "no instance uses the data")
 		}
