@@ -41,6 +41,7 @@ require (
 	github.com/instarhq/instar/sdk v0.0.0-20270101004158-33c4d3f7d405
 	github.com/johannesboyne/gofakes3 v1.2.0
 	github.com/klauspost/compress v1.20.3
+	github.com/lib/pq v1.12.3
 	github.com/mholt/acmez/v3 v3.1.7
 	github.com/miekg/dns v1.1.73
 	github.com/mitchellh/go-wordwrap v1.0.1

@@ -121,18 +121,31 @@ func (s *Site) Shell(ctx context.Context, script string, args ...string) (string
 	return strings.TrimSpace(string(out)), nil
 }
 
-// Import makes an image of Debian with more packages. The first time, that takes a minute and the machine's mirror.
-func (s *Site) Import(ctx context.Context, name string, packages ...string) error {
+// Archive returns the file with a suite of Debian and more packages. The first time, that takes minutes and the
+// machine's mirror.
+func Archive(ctx context.Context, suite string, packages ...string) (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
-		return err
+		return "", err
 	}
 	list := strings.Join(packages, ",")
 	archive := filepath.Join(cache, "instar", "distro", suite+"-"+list+".tar")
-	if _, err := os.Stat(archive); err != nil {
-		if _, err := s.Shell(ctx, rootScript, archive, suite, list); err != nil {
-			return err
-		}
+	if _, err := os.Stat(archive); err == nil {
+		return archive, nil
+	}
+
+	out, err := exec.CommandContext(ctx, "sh", "-c", rootScript, "sh", archive, suite, list).CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("making %s: %w\n%s", archive, err, out)
+	}
+	return archive, nil
+}
+
+// Import makes an image of Debian with more packages.
+func (s *Site) Import(ctx context.Context, name string, packages ...string) error {
+	archive, err := Archive(ctx, suite, packages...)
+	if err != nil {
+		return err
 	}
 
 	_, err = s.Shell(ctx, `docker import "$1" "$2"`, archive, name)

@@ -111,6 +111,9 @@ func (l *Lab) all() []int {
 
 func (l *Lab) namespace(i int) string { return l.prefix + strconv.Itoa(i) }
 
+// Namespace returns the file of the network namespace of host i.
+func (l *Lab) Namespace(i int) string { return "/run/netns/" + l.namespace(i) }
+
 // Address is the IP address of host i.
 func (l *Lab) Address(i int) string { return network + strconv.Itoa(i) }
 
@@ -121,7 +124,7 @@ func (l *Lab) Wrap(i int, command []string) []string {
 
 // Enter is Wrap with the mounts of this process. Wrap hides the control groups, which freezes and guards need.
 func (l *Lab) Enter(i int, command []string) []string {
-	return append([]string{"nsenter", "--net=/run/netns/" + l.namespace(i)}, command...)
+	return append([]string{"nsenter", "--net=" + l.Namespace(i)}, command...)
 }
 
 // WrapClient returns the command line that runs a command in the network of the clients.

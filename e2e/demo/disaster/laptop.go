@@ -35,7 +35,7 @@ func (s *site) prepareLaptop(ctx context.Context) error {
 	if err := s.write("password", "only for this demo\n"); err != nil {
 		return err
 	}
-	return images.LoadPostgres(ctx, s.machines[laptop].engine, "EXPOSE 5432")
+	return images.LoadPostgres(ctx, s.machines[laptop].Engine, "EXPOSE 5432")
 }
 
 func (s *site) write(name, text string) error {
@@ -71,7 +71,7 @@ func (s *site) build(ctx context.Context, tag string) error {
 		return err
 	}
 
-	if err := images.Load(ctx, s.machines[laptop].engine, "shop:"+tag, files, "ENV RELEASE="+tag); err != nil {
+	if err := images.Load(ctx, s.machines[laptop].Engine, "shop:"+tag, files, "ENV RELEASE="+tag); err != nil {
 		return err
 	}
 	return s.write(".env", "REGISTRY="+images.Registry+"\nTAG="+tag+"\nDB_PASSWORD=only-for-this-demo\n")
@@ -85,7 +85,7 @@ func (s *site) client(ctx context.Context, line string) *exec.Cmd {
 	n := s.contact()
 	command := exec.CommandContext(ctx, n.Binary("instar"), args...)
 	command.Dir = filepath.Join(s.dir, "shop")
-	command.Env = append(n.Environment(), "DOCKER_HOST="+s.machines[laptop].engine.Endpoint)
+	command.Env = append(n.Environment(), "DOCKER_HOST="+s.machines[laptop].Engine.Endpoint)
 	return command
 }
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/instarhq/instar/e2e/lab"
+	"github.com/instarhq/instar/e2e/machine"
 	"github.com/instarhq/instar/e2e/node"
 )
 
@@ -32,7 +33,7 @@ type site struct {
 	bin, out string // the folders of the binaries and of the results
 	dir      string // temporary
 	lab      *lab.Lab
-	machines []*machine
+	machines []*machine.Machine
 	cluster  *node.Cluster
 }
 
@@ -48,19 +49,19 @@ func (s *site) open(ctx context.Context) (err error) {
 	}
 
 	for i := range laptop + 1 {
-		m := &machine{name: fmt.Sprint("n", i+1), host: i + 1, lab: s.lab}
+		m := machine.New(s.lab, i+1)
 		s.machines = append(s.machines, m)
-		if err := m.create(ctx); err != nil {
+		if err := m.StartDocker(ctx); err != nil {
 			return err
 		}
 	}
 
 	s.cluster, err = node.StartCluster(ctx, node.ClusterOptions{
 		Bin: s.bin, Dir: s.dir, Voters: spare,
-		Wrap: func(i int, command []string) []string { return s.machines[i-1].wrap(command...) },
+		Wrap: func(i int, command []string) []string { return s.machines[i-1].Wrap(command...) },
 		Text: func(i int) string {
 			m := s.machines[i-1]
-			return fmt.Sprintf(nodeConfig, m.name, s.lab.Address(i), m.engine.Endpoint)
+			return fmt.Sprintf(nodeConfig, m.Name, s.lab.Address(i), m.Engine.Endpoint)
 		},
 	})
 	return err
@@ -69,9 +70,7 @@ func (s *site) open(ctx context.Context) (err error) {
 // close ends all machines, and keeps their logs.
 func (s *site) close() (err error) {
 	for _, m := range s.machines {
-		if m.engine != nil {
-			err = errors.Join(err, m.powerOff(context.Background()), m.engine.Stop())
-		}
+		err = errors.Join(err, m.Close())
 	}
 	if s.lab != nil {
 		err = errors.Join(err, s.lab.Close())
@@ -85,13 +84,15 @@ func (s *site) close() (err error) {
 	return errors.Join(err, os.RemoveAll(s.dir))
 }
 
-func (s *site) machine(name string) *machine { return s.machines[slices.Index(s.cluster.Names, name)] }
+func (s *site) machine(name string) *machine.Machine {
+	return s.machines[slices.Index(s.cluster.Names, name)]
+}
 
 // contact returns the node to which the operator sends commands: the first that has power, or else the last.
 func (s *site) contact() (n *node.Node) {
 	for i := range s.cluster.Nodes {
 		n = s.cluster.Nodes[i]
-		if !s.machines[i].isOff {
+		if !s.machines[i].IsOff() {
 			break
 		}
 	}

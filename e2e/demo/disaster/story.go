@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/instarhq/instar/e2e/machine"
 )
 
 // The commands that the README shows.
@@ -194,7 +196,7 @@ func (d *day) loseAddress(ctx context.Context) (prediction, error) {
 	}
 
 	d.title(holder + " gets its power back, because three machines can lose only one at a time")
-	if err := d.machine(holder).powerOn(ctx); err != nil {
+	if err := d.machine(holder).PowerOn(ctx); err != nil {
 		return p, err
 	}
 	if err := d.cluster.Node(holder).Start(ctx); err != nil {
@@ -224,7 +226,7 @@ func (d *day) pullPlug(ctx context.Context, name string) (prediction, error) {
 	}
 
 	d.title(name + " loses its power; no operator acts")
-	err = d.machine(name).powerOff(ctx)
+	err = d.machine(name).PowerOff(ctx)
 	p.struck = time.Now()
 	return p, err
 }
@@ -238,8 +240,8 @@ func (d *day) releaseDegraded(ctx context.Context) (prediction, error) {
 
 // drill first removes the dead node, because a backup without the configuration of a member is not complete.
 func (d *day) drill(ctx context.Context) (prediction, error) {
-	dead := d.machines[slices.IndexFunc(d.machines, func(m *machine) bool { return m.isOff })]
-	return prediction{}, d.instar(ctx, "cluster remove "+dead.name+" -wait", "backup create", "backup drill")
+	dead := d.machines[slices.IndexFunc(d.machines, (*machine.Machine).IsOff)]
+	return prediction{}, d.instar(ctx, "cluster remove "+dead.Name+" -wait", "backup create", "backup drill")
 }
 
 func (d *day) loseSite(ctx context.Context) (prediction, error) {
@@ -256,7 +258,7 @@ func (d *day) loseSite(ctx context.Context) (prediction, error) {
 	d.title("all machines and their disks are lost; an empty one has the backups and their password")
 	var cuts errgroup.Group
 	for _, m := range d.machines[:spare] {
-		cuts.Go(func() error { return m.powerOff(ctx) })
+		cuts.Go(func() error { return m.PowerOff(ctx) })
 	}
 	if err := cuts.Wait(); err != nil {
 		return p, err
@@ -286,6 +288,6 @@ func (d *day) report(ctx context.Context) error {
 	}
 
 	dir := filepath.Join(d.dir, "shop")
-	_, err = execute(ctx, "cp", filepath.Join(dir, reportFile), filepath.Join(dir, "log.instar"), key, d.out)
+	_, err = machine.Execute(ctx, "cp", filepath.Join(dir, reportFile), filepath.Join(dir, "log.instar"), key, d.out)
 	return err
 }

@@ -1,0 +1,90 @@
+package patroni
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+
+	"github.com/instarhq/instar/e2e/images"
+	"github.com/instarhq/instar/e2e/machine"
+)
+
+// barePort is the port of HAProxy without instar, where PostgreSQL itself has 5432.
+const barePort = "6432"
+
+// bareCommand returns a script that runs on a machine without instar, with the names and variables of the example.
+func (s *Site) bareCommand(ctx context.Context, m *machine.Machine, script string) (*exec.Cmd, error) {
+	bin, err := images.PostgresPrograms()
+	if err != nil {
+		return nil, err
+	}
+
+	line := m.Wrap("unshare", "--mount", "--ipc", "sh", "-ec", `mount --bind hosts /etc/hosts
+		exec setpriv --reuid nobody --regid nogroup --clear-groups sh -ec "$0"`, script)
+	command := exec.CommandContext(ctx, line[0], line[1:]...)
+	command.Dir = filepath.Join(s.Dir, m.Name)
+	command.Env = []string{
+		"PATH=" + bin + ":/usr/sbin:/usr/bin", "HOME=" + command.Dir, "LISTEN=0.0.0.0", fmt.Sprint("HOST=", m.Host),
+		"INSTAR_PORT_CLIENT=2379", "INSTAR_PORT_PEER=2380", "INSTAR_PORT_SQL=5432", "INSTAR_PORT_API=8008",
+		"APP_PASSWORD=" + s.Password,
+	}
+	return command, nil
+}
+
+func (s *Site) runBare(ctx context.Context, script string) error {
+	command, err := s.bareCommand(ctx, s.powered(), script)
+	if err != nil {
+		return err
+	}
+
+	out, err := command.CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("%s: %w\n%s", script, err, out)
+	}
+	return nil
+}
+
+func (s *Site) deployBare(ctx context.Context) error {
+	hosts := "127.0.0.1 localhost\n"
+	for _, m := range s.Machines[:Size] {
+		hosts += fmt.Sprintf("%s etcd-%d pg-%[2]d\n", s.Lab.Address(m.Host), m.Host)
+	}
+	if err := s.Write("hosts", hosts); err != nil {
+		return err
+	}
+	_, err := s.Shell(ctx, `./new-key >key.pem; chmod 600 key.pem
+		for disk in ../n[1-3]; do cp * $disk; chown -R nobody $disk; sync -f $disk; done`)
+	if err != nil {
+		return err
+	}
+
+	for _, m := range s.Machines[:Size] {
+		if err := s.startBare(m); err != nil {
+			return err
+		}
+	}
+	return s.runBare(ctx, `PGHOST=pg-1,pg-2,pg-3 PGTARGETSESSIONATTRS=primary PGUSER=postgres \
+		PGSSLCERT=key.pem PGSSLKEY=key.pem timeout 180 sh -e account.sh`)
+}
+
+// startBare starts the programs of a machine. They run until it loses its power.
+func (s *Site) startBare(m *machine.Machine) error {
+	command, err := s.bareCommand(context.Background(), m, `
+		INSTAR_SERVICE=etcd-$HOST sh -e etcd.sh &
+		INSTAR_SERVICE=pg-$HOST sh patroni.sh patroni &
+		INSTAR_PORT_SQL=`+barePort+` haproxy -db -f haproxy.cfg &`)
+	if err != nil {
+		return err
+	}
+
+	log, err := os.OpenFile(command.Dir+".log", os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = log.Close() }() // the programs have their own copy
+
+	command.Stdout, command.Stderr = log, log
+	return command.Run()
+}
