@@ -63,6 +63,8 @@ func configure(c *cli.Context) (daemon.Config, error) {
 		Targets: targets(file), Pins: file.Pins, Logger: logger, LogTail: tail, Files: file.Files(),
 	}
 	config.SocketGroup = or(file.SocketGroup, os.Getenv(envSocketGroup))
+	config.Settings = settingsOf(c, file)
+	config.IsEdited = func() bool { return isEdited(c.String("config"), file) }
 	config.StrictLoops = os.Getenv(envStrictLoops) != ""
 	config.MaxUploadBytes = file.UploadLimit()
 	config.Membership = membership(file)

@@ -41,7 +41,6 @@ func runDaemon(c *cli.Context) error {
 		unit.checkConfiguration(err)
 		return err
 	}
-	config.AwaitsMembership = func() { unit.report("waiting for `instar cluster init` or `instar cluster join`") }
 	go hangups.serve(config.Logger)
 	systemd.Prepare(config.Logger)
 	for {
@@ -50,6 +49,13 @@ func runDaemon(c *cli.Context) error {
 		switch {
 		case errors.Is(err, daemon.ErrRestored), errors.Is(err, daemon.ErrNotShutDown):
 			config.Logger.Info("starting again: " + err.Error())
+		case errors.Is(err, daemon.ErrReconfigured):
+			config.Logger.Info("starting again: " + daemon.ErrReconfigured.Error())
+			config, err = configure(c)
+			if err != nil {
+				unit.checkConfiguration(err)
+				return err
+			}
 		case errors.Is(err, daemon.ErrLeft):
 			config.Logger.Info(err.Error())
 			return nil
@@ -61,6 +67,7 @@ func runDaemon(c *cli.Context) error {
 
 // runOnce runs a daemon until it is stopped or fails.
 func runOnce(c *cli.Context, config daemon.Config) error {
+	config.AwaitsMembership = func() { unit.report("waiting for `instar cluster init` or `instar cluster join`") }
 	d, err := daemon.New(config)
 	if err != nil {
 		unit.checkConfiguration(err)

@@ -11,7 +11,7 @@ import (
 var agentKinds = map[core.Kind]bool{
 	core.KindNode: true, core.KindDriver: true, core.KindInstanceStatus: true, core.KindRouteStatus: true,
 	core.KindCheck: true, core.KindFinding: true, core.KindBill: true, core.KindMachine: true,
-	core.KindVolumeStatus: true, core.KindBackupStatus: true,
+	core.KindVolumeStatus: true, core.KindBackupStatus: true, core.KindNodeSettings: true,
 }
 
 // nodePrefixed are the kinds whose ids begin with the node's name.
@@ -26,7 +26,7 @@ func Authorize(peer string, txn *core.Txn) error {
 		op := &txn.Ops[i]
 		own := true
 		switch {
-		case op.Kind == core.KindNode, op.Kind == core.KindMachine:
+		case op.Kind == core.KindNode, op.Kind == core.KindMachine, op.Kind == core.KindNodeSettings:
 			own = op.ID == peer
 		case nodePrefixed[op.Kind]:
 			own = strings.HasPrefix(op.ID, peer+"/")

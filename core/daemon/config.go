@@ -78,6 +78,10 @@ type Config struct {
 	Files map[string][]byte
 	// Pins are its driver blocks.
 	Pins []nodesettings.Pin
+	// Settings has all that the files and the flags set, for the audit log.
+	Settings nodesettings.Values
+	// IsEdited reports whether the files have other settings now. It may be nil.
+	IsEdited func() bool
 
 	// Drills limits the drills that this node runs. Its Dir is optional.
 	Drills drill.Config

@@ -62,7 +62,7 @@ func (d *Daemon) startDrivers(ctx context.Context) (err error) {
 	if err != nil {
 		return errors.Join(err, d.host.Close())
 	}
-	d.keepConfiguration()
+	d.recordSettings()
 	d.openTargets(ctx, record.Targets)
 	d.background("drivers", func(ctx context.Context) error { return d.keepDrivers(ctx, slow) })
 	return nil

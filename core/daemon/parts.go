@@ -26,6 +26,7 @@ const (
 func (d *Daemon) parts() []part {
 	all := []part{
 		{"data directory", everyNode, d.openDir, func() error { return d.dir.Close() }},
+		{"requests to restart", everyNode, d.watchRestarts, nil},
 		{"metrics address", everyNode, d.startMetrics, d.stopMetrics},
 		{"cluster address", memberOnly, d.openMember, func() error { return d.member.close() }},
 		// A member's socket answers early: `instar cluster init` and `join` need it before the node is a member, and

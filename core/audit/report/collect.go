@@ -47,7 +47,7 @@ type periodRow struct {
 func newCollector(r *Report, root core.Hash, key string) *collector {
 	c := &collector{
 		edition: r.Edition,
-		from:    r.From, to: r.To, key: key, subject: r.Subject, aliases: r.Aliases, topics: topicsOf(r.Framework),
+		from:    r.From, to: r.To, key: key, subject: r.Subject, aliases: r.Aliases, topics: r.topics(),
 		samples: map[string]*sample{}, lasting: map[string]*periodRow{}, over: map[string]bool{}, exposed: newExposure(),
 	}
 	for i := range c.topics {
@@ -75,6 +75,7 @@ var readers = map[core.Kind]func(entry){
 	core.KindTriage: entry.addTriage, core.KindMachine: entry.readMachine, core.KindPatch: entry.addDerived,
 	core.KindSchedule: entry.addSnapshots, core.KindDrill: entry.addDrill, core.KindLineage: entry.addRestore,
 	core.KindRecovery: entry.addRecovery, core.KindBackupJob: entry.addBackupJob,
+	core.KindNodeSettings: entry.addSettings,
 }
 
 // add reads the next record.

@@ -72,7 +72,7 @@ var Frameworks = []Framework{
 			},
 			{
 				"CC7.1", "Finding changes of configuration",
-				[]string{"violations", "changes", "vulnerabilities", "unknown", "triage", "advisories"},
+				[]string{"violations", "changes", "settings", "vulnerabilities", "unknown", "triage", "advisories"},
 				"What runs is compared with the policies on each change and once a minute, and with the advisories " +
 					"as soon as they are imported.",
 				"Vulnerabilities that no imported advisory knows, and those of the machines' operating systems.",
@@ -91,7 +91,7 @@ var Frameworks = []Framework{
 			},
 			{
 				"CC8.1", "Changes",
-				[]string{"changes", "rollouts", "policies", "refusals", "exceptions"},
+				[]string{"changes", "rollouts", "settings", "policies", "refusals", "exceptions"},
 				"Every change of a service: who, when, why, which policies were evaluated, and how its rollout " +
 					"ended. New revisions are verified before they get traffic.",
 				"Reviews of source code, and approvals outside of instar. A policy can demand the number of a ticket " +
@@ -201,7 +201,7 @@ var Frameworks = []Framework{
 			},
 			{
 				"8.9", "Configuration",
-				[]string{"changes", "policies", "violations"},
+				[]string{"changes", "settings", "policies", "violations"},
 				"Services are declared. A revision never changes, and what runs is compared with policies.",
 				"Configuration of the operating systems.",
 			},
@@ -237,7 +237,7 @@ var Frameworks = []Framework{
 			},
 			{
 				"8.32", "Changes",
-				[]string{"changes", "rollouts", "refusals", "exceptions"},
+				[]string{"changes", "rollouts", "settings", "refusals", "exceptions"},
 				"Every change of a service: who, when, why, which policies were evaluated, and how its rollout ended.",
 				"Approvals outside of instar. A policy can demand the number of a ticket as the reason.",
 			},

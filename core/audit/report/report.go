@@ -14,7 +14,8 @@ const Format = 1
 // For a report of another edition, Verify checks only the signature, the checkpoint and the proofs of the records.
 const Edition = 5
 
-// editionWithoutRejoins has one row for all members that had the same name. Nothing else differs from Edition.
+// editionWithoutRejoins has one row for all members that had the same name, and no table of settings.
+// Nothing else differs from Edition.
 const editionWithoutRejoins = 4
 
 // isComputable reports whether this version can compute the tables and the page of a report again.

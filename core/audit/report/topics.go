@@ -73,6 +73,7 @@ var topics = []topic{
 			{"failed", is("outcome", "failed")},
 		},
 	},
+	settingsTopic,
 	{
 		id: "scaling", title: "Automatic scaling",
 		lead:  "Counts of instances that were changed because of measurements.",

@@ -302,10 +302,11 @@ func (v *verification) checkTables() error {
 		return nil
 	}
 	framework, known := FrameworkOf(v.Report.Framework)
-	if !known || !reflect.DeepEqual(framework.Controls, v.Controls) || !reflect.DeepEqual(framework.Silent, v.Silent) {
+	if !known || !reflect.DeepEqual(v.controlsOf(framework), v.Controls) ||
+		!reflect.DeepEqual(framework.Silent, v.Silent) {
 		return errAltered("its list of controls is another one")
 	}
-	described := topicsOf(v.Report.Framework)
+	described := v.topics()
 	if len(v.Topics) != len(described) {
 		return errAltered("it has %d tables, not %d", len(v.Topics), len(described))
 	}

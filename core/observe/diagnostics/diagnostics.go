@@ -20,6 +20,7 @@ import (
 	"github.com/instarhq/instar/core/observe/telemetry"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/driverhost"
+	"github.com/instarhq/instar/core/platform/nodesettings"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/redact"
 )
@@ -122,6 +123,7 @@ func (n *Node) secrets(view *state.View, record *datadir.Node, schema redact.Sch
 	for _, t := range record.Targets {
 		attributes, _ := schema(t.Kind, t.Driver)
 		secrets = append(secrets, redact.Secrets(t.Config, attributes)...)
+		secrets = append(secrets, nodesettings.OfTarget(t.Kind, t.Driver, t.Config).Secrets(n.Host.Drivers())...)
 	}
 	return secrets
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/driverhost/description"
+	"github.com/instarhq/instar/core/platform/nodesettings"
 )
 
 // The configuration of a target has the defaults of one version of its driver, and a process may run another one. The
@@ -65,27 +66,26 @@ func (t *target) rememberAttributes(s *session) {
 	}
 }
 
-// digestSettings returns a short digest of a configuration. It leaves out sensitive attributes, and those with their
-// default, which depends on the version of the driver.
-func digestSettings(schema []core.Attribute, config json.RawMessage) string {
-	var values map[string]json.RawMessage
-	_ = json.Unmarshal(config, &values) // it may be empty
+// digestSettings returns a short digest of a configuration. It leaves out credentials, which could be guessed with it,
+// and attributes with their default, which depends on the version of the driver.
+func digestSettings(driver core.Driver, config json.RawMessage) string {
+	values := nodesettings.OfTarget(driver.Kind, driver.Name, config)
 
-	set := map[string]json.RawMessage{}
-	for i := range schema {
-		a := &schema[i]
-		if value, has := values[a.Name]; has && !a.Sensitive && !description.HasDefault(a, value) {
-			set[a.Name] = value
+	set := map[string][]string{}
+	for _, a := range driver.Target {
+		if value, has := values[a.Name]; has && !a.Sensitive && !description.HasDefault(&a, value.JSON) {
+			set[a.Name] = append(value.Locations(), value.Show([]core.Driver{driver}))
 		}
 	}
 
-	text, _ := json.Marshal(set) // its values were parsed
+	text, _ := json.Marshal(set) // only texts
 	return fmt.Sprintf("%.6x", sha256.Sum256(text))
 }
 
 // send configures a process. Every configuration takes this way.
 func (t *target) send(ctx context.Context, s *session, config json.RawMessage) error {
 	fitted, unknown := t.fit(ctx, s, config)
+	t.noteSecrets(s, fitted)
 	err := description.Check(s.desc.Target, fitted) // a careless driver would ignore a misspelled restriction
 	if err == nil {
 		err = s.configure(ctx, t.request(fitted))

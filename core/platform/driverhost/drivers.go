@@ -2,6 +2,7 @@ package driverhost
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -39,6 +40,34 @@ func (h *Host) Drivers() []core.Driver {
 		return cmp.Or(strings.Compare(string(a.Kind), string(b.Kind)), strings.Compare(a.Name, b.Name))
 	})
 	return all
+}
+
+// Discovered returns the result of the last Discover.
+func (h *Host) Discovered() []core.Driver {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Clone(h.drivers)
+}
+
+// Program returns a path with the binary of one of Drivers, also if its file was replaced while it runs.
+func (h *Host) Program(d core.Driver) string {
+	digest := core.Digest("sha256:" + d.SHA256)
+	if img, err := h.images.read(d.Path); err == nil && img.digest == digest {
+		return d.Path
+	}
+
+	h.mu.Lock()
+	targets := h.sorted()
+	h.mu.Unlock()
+	for _, t := range targets {
+		t.mu.Lock()
+		s := t.current
+		t.mu.Unlock()
+		if s != nil && s.digest == digest {
+			return fmt.Sprintf("/proc/%d/exe", s.proc.State().PID)
+		}
+	}
+	return d.Path
 }
 
 // described returns the description of the last process that was available to callers, and since when; zero: there was

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/nodesettings"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/launch"
 )
@@ -243,8 +244,9 @@ func (t *target) refreshAny(s *session) {
 		st.Unmounted = health.Attributes[sdk.Unmounted]
 		if health.Healthy && st.Scope == core.ScopeCluster {
 			st.Backend = core.Backend{
-				Identity: health.Attributes[sdk.Identity], Former: health.Attributes[sdk.FormerIdentity],
-				Settings: digestSettings(s.public.Target, t.config),
+				Identity: nodesettings.WithoutPassword(health.Attributes[sdk.Identity]),
+				Former:   nodesettings.WithoutPassword(health.Attributes[sdk.FormerIdentity]),
+				Settings: digestSettings(s.public, t.config),
 			}
 		}
 	})

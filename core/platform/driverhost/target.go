@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -29,7 +31,8 @@ type target struct {
 	log  hclog.Logger
 	wake chan struct{} // receives a value when there is a new configuration
 
-	upgrade upgradePlan // used only by supervise
+	upgrade  upgradePlan                      // used only by supervise
+	scrubber atomic.Pointer[strings.Replacer] // of the last configuration that a process got
 
 	mu      sync.Mutex
 	config  json.RawMessage
@@ -122,6 +125,7 @@ func (t *target) setStatus(change func(*core.Target)) {
 	if t.status.Healthy {
 		t.status.Reason = t.outdated
 	}
+	t.status.Reason = t.scrub(t.status.Reason)
 	after := t.status
 	t.mu.Unlock()
 	if before == after {

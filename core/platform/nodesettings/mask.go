@@ -28,6 +28,10 @@ var (
 	freeText   = regexp.MustCompile(`[\s={]`) // a command line, a header, a connection string or a document
 	longWord   = regexp.MustCompile(`[^\s=;,&"']{12,}`)
 	assignment = regexp.MustCompile(`[=:]\s*["']?([^\s;,&"']+)`)
+
+	location = regexp.MustCompile(`(?i)(?:host|server|addr|address|endpoint|url|port|region|zone|tenant|project|` +
+		`account|namespace|database|dbname|cluster|context|profile|workspace|dir)(?:[_-]?id)?["=:, ]+([^\s"&;\\]+)`)
+	urlCredential = regexp.MustCompile(`(?i)(://)[^/\s]*@|([?&;\s][\w-]*(?:token|secret|password|key|sig)=)[^&;\s]*`)
 )
 
 // tokenLength is the length from which a segment of a URL's path may be a token.
@@ -56,6 +60,18 @@ func (v Value) mask(drivers []core.Driver) (text string, secrets []string) {
 	}
 	return text, m.secrets
 }
+
+// Locations returns the parts of a value that name a backend, such as the eu of --region=eu, even if Show masks them.
+func (v Value) Locations() (found []string) {
+	m := masker{isForeign: true}
+	for _, match := range location.FindAllSubmatch(v.JSON, -1) {
+		found = append(found, m.showText(string(match[1])))
+	}
+	return found
+}
+
+// WithoutPassword removes only what is surely a credential from an address. The rest still identifies its backend.
+func WithoutPassword(address string) string { return urlCredential.ReplaceAllString(address, "$1$2") }
 
 // isPublic reports whether a version of the driver describes the attribute, and none calls it sensitive.
 func (v Value) isPublic(drivers []core.Driver) (isKnown bool) {

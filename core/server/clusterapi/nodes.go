@@ -69,6 +69,11 @@ func (h Nodes) Routes() []route.Route {
 			Roles:   route.Everyone, Scope: route.NoService,
 		}, h.show),
 		route.JSON(route.Operation{
+			ID: "show-node-settings", Path: "GET /v1/nodes/{node}/settings",
+			Summary: "The settings and drivers that a node has last reported, without credentials",
+			Roles:   route.LogReaders, Scope: route.WholeCluster, Shows: []core.Kind{core.KindNodeSettings},
+		}, h.showSettings),
+		route.JSON(route.Operation{
 			ID: "list-drivers", Path: "GET /v1/drivers",
 			Summary: "Published drivers with their targets",
 			Roles:   route.Everyone, Scope: route.NoService, Shows: []core.Kind{core.KindDriver},
@@ -113,6 +118,23 @@ func (h Nodes) show(_ context.Context, in *NodeInput) (core.NodeView, error) {
 	}
 	return core.NodeView{}, core.Errorf(core.CodeNotFound, "node %q does not exist", in.Node).
 		WithObject(core.KindNode, in.Node)
+}
+
+func (h Nodes) showSettings(ctx context.Context, in *NodeInput) (core.NodeSettings, error) {
+	v := h.State.View()
+	settings, isRecorded := state.NodeSettings.Get(v, in.Node)
+	if isRecorded {
+		return settings, nil
+	}
+
+	if _, err := h.show(ctx, in); err != nil {
+		return settings, err
+	}
+	if err := state.CheckLevel(v, "the record of settings", core.LevelVerified); err != nil {
+		return settings, err
+	}
+	return settings, core.Errorf(core.CodeNotFound, "node %q has not reported its settings yet", in.Node).
+		WithObject(core.KindNodeSettings, in.Node)
 }
 
 func (h Nodes) listDrivers(ctx context.Context, in *route.ListInput) (core.Page[core.DriverView], error) {

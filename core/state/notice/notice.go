@@ -37,6 +37,7 @@ var describers = map[core.Kind]func(*writer){
 	core.KindNodeStatus:     (*writer).describeNodeStatus,
 	core.KindMachine:        (*writer).describeMachine,
 	core.KindNode:           (*writer).describeNode,
+	core.KindNodeSettings:   (*writer).describeSettings,
 	core.KindMember:         (*writer).describeMember,
 	core.KindAddress:        (*writer).describeAddress,
 	core.KindLease:          (*writer).describeLease,

@@ -31,6 +31,9 @@ func (u commands) backupRestoreCommand() *cli.Command {
 			&cli.BoolFlag{Name: "all", Usage: "on an empty node: restore the cluster, its secrets and all data"},
 			&cli.StringFlag{Name: "repository", Usage: "with -all: the `ADDRESS` of the repository"},
 			&cli.BoolFlag{Name: "without-secrets", Usage: "with -all: do not restore the secrets; you must set them again"},
+			&cli.BoolFlag{Name: "with-targets", Usage: "with -all, on the node: show missing targets and drivers, ask, install"},
+			&cli.StringFlag{Name: "config", Value: "/etc/instar/instard.hcl", Usage: "with -with-targets: instard's `FILE`"},
+			&cli.StringFlag{Name: "data-dir", Usage: "with -with-targets: instard's data `DIR`, if the file has none"},
 			ui.YesFlag(),
 		}, accessFlags(), jobFlags()),
 		Action: connect.Action(u.backupRestore),
@@ -49,6 +52,9 @@ func (u commands) backupRestore(c *cli.Context, api *client.Client) error {
 	}
 	if slices.ContainsFunc([]string{"repository", "password-file", "env-file", "without-secrets"}, c.IsSet) {
 		return ui.Usage("only -all opens a repository; a service is restored from that of the cluster")
+	}
+	if slices.ContainsFunc([]string{"with-targets", "config", "data-dir"}, c.IsSet) {
+		return ui.Usage("-with-targets, -config and -data-dir need -all")
 	}
 	service, err := ui.OneArgument(c, "service")
 	if err != nil {

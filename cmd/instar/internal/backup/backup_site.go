@@ -35,6 +35,9 @@ type site struct {
 	report  *follow.DataReport
 	leftOut []string // the volumes whose data the command does not restore
 
+	hasState  bool // false: the node waits for its cluster
+	equipment equipment
+
 	dataFailures error
 	down         []core.RestoredService // those that do not serve again
 }
@@ -50,8 +53,8 @@ func (u commands) restoreSite(c *cli.Context, api *client.Client) error {
 	s := &site{commands: u, c: c, api: api, repository: &restic.Repository{Access: access}}
 	s.report = follow.NewDataReport(u.UI, c, api)
 	for _, step := range []func(context.Context) error{
-		s.findBegun, s.chooseBackup, s.restoreCluster, s.approveRecovery, s.giveUpLostInstances, s.sayLacks,
-		s.restoreData, s.awaitServices, s.checkOutcome,
+		s.findBegun, s.chooseBackup, s.installEquipment, s.restoreCluster, s.approveRecovery, s.giveUpLostInstances,
+		s.sayLacks, s.restoreData, s.awaitServices, s.checkOutcome,
 	} {
 		if err := step(c.Context); err != nil {
 			return err
@@ -81,8 +84,8 @@ func (s *site) findBegun(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.node = health.Node
-	if health.Seq == 0 {
+	s.node, s.hasState = health.Node, health.Seq > 0
+	if !s.hasState {
 		return nil
 	}
 	stored, err := s.api.BackupRepository(ctx)
@@ -124,6 +127,9 @@ func (s *site) chooseBackup(ctx context.Context) (err error) {
 	s.printBackup(&s.backup)
 	s.sayNewerBackup()
 	s.saySources()
+	if err := s.findEquipment(ctx); err != nil {
+		return err
+	}
 	return s.Confirm(s.c, "Restore this cluster on node "+s.node+", and start its services?")
 }
 

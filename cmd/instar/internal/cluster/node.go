@@ -25,6 +25,7 @@ func (u commands) nodeCommand() *cli.Command {
 		{
 			Name: "show", Usage: "show a node with its targets and instances", ArgsUsage: "NODE",
 			Description: "Example:\n  instar node show n2", Action: connect.OneArgument("node", u.nodeShow),
+			Flags: []cli.Flag{&cli.BoolFlag{Name: "settings", Usage: "show its settings and drivers, and their last change"}},
 		},
 		u.nodeDrainCommand(),
 	}}
@@ -148,6 +149,10 @@ func (u commands) targets(v *core.NodeView) string {
 }
 
 func (u commands) nodeShow(c *cli.Context, api *client.Client, name string) error {
+	if c.Bool("settings") {
+		return u.nodeSettings(c, api, name)
+	}
+
 	v, err := api.NodeView(c.Context, name)
 	if err != nil {
 		return err

@@ -18,6 +18,7 @@ import (
 // send saves a part in the repository, and completes its description.
 func (w *Worker) send(ctx context.Context, r *restic.Repository, t *core.BackupTransfer, part *core.BackupPart) error {
 	var done, total atomic.Int64
+	var unsavedDrivers []string
 	source := restic.Source{
 		Host: w.Node, Tags: backupindex.PartTags(w.ClusterID(), t.Job, part),
 		Progress: func(d, t int64) {
@@ -43,6 +44,12 @@ func (w *Worker) send(ctx context.Context, r *restic.Repository, t *core.BackupT
 		if err := w.writeConfig(&source); err != nil {
 			return err
 		}
+
+		var err error
+		unsavedDrivers, err = w.writeDrivers(&source)
+		if err != nil {
+			return err
+		}
 	}
 	defer w.reportProgress(ctx, t, func() (int64, int64) { return done.Load(), total.Load() })()
 	saved, err := save(ctx, r, &source, part)
@@ -51,7 +58,7 @@ func (w *Worker) send(ctx context.Context, r *restic.Repository, t *core.BackupT
 	}
 
 	part.Snapshot, part.Files, part.Bytes, part.Added = saved.ID, saved.Files, saved.Bytes, saved.Added
-	part.Warnings = w.findWarnings(ctx, r, &source, part)
+	part.Warnings = append(w.findWarnings(ctx, r, &source, part), unsavedDrivers...)
 	w.findUnsaved(ctx, t.Job, source.Dir, part)
 	return nil
 }

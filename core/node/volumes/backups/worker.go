@@ -32,8 +32,9 @@ type Worker struct {
 	Access      func(ctx context.Context, number int) ([]byte, error)
 	Volumes     volumedir.Dir
 	Sources     Sources
-	ConfigFiles map[string][]byte // that the node has started with, by name
-	CacheDir    string            // for restic
+	ConfigFiles map[string][]byte    // that the node has started with, by name
+	Drivers     func() []core.Driver // those with a Path are saved with ConfigFiles
+	CacheDir    string               // for restic
 	TempDir     string
 	Logger      hclog.Logger
 }

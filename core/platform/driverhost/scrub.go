@@ -1,0 +1,38 @@
+package driverhost
+
+import (
+	"encoding/json"
+	"errors"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/nodesettings"
+	"github.com/instarhq/instar/sdk"
+)
+
+// A driver may quote its configuration in errors and in its health, and these go to the audit log.
+
+// noteSecrets must be called before a process gets a configuration.
+func (t *target) noteSecrets(s *session, config json.RawMessage) {
+	t.scrubber.Store(nodesettings.OfTarget(t.key.kind, t.key.driver, config).Scrubber([]core.Driver{s.public}))
+}
+
+// scrub masks the credentials of the target in a text.
+func (t *target) scrub(text string) string {
+	if scrubber := t.scrubber.Load(); scrubber != nil {
+		return scrubber.Replace(text)
+	}
+	return text
+}
+
+// scrubError is scrub for the error of a call.
+func (t *target) scrubError(err error) error {
+	if err == nil || t.scrub(err.Error()) == err.Error() {
+		return err
+	}
+
+	typed := &sdk.Error{Code: sdk.CodeInternal, Message: err.Error()}
+	errors.As(err, &typed)
+	return &sdk.Error{
+		Code: typed.Code, Message: t.scrub(typed.Message), Attribute: typed.Attribute, RetryAfter: typed.RetryAfter,
+	}
+}
