@@ -15,6 +15,7 @@ import (
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/english"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // The router ids that instar chooses. People prefer the lower ones for their own keepalived.
@@ -135,8 +136,8 @@ func (e *Engine) askAboutAddress(
 		warnings = append(warnings, english.And(unreachable)+" cannot be reached: make sure that keepalived is installed")
 	}
 	if len(withoutAPI) > 0 {
-		warnings = append(warnings, fmt.Sprintf("it does not carry the API and the console on %s: "+
-			"the api block there listens neither in its subnet nor on all interfaces", english.And(withoutAPI)))
+		warnings = append(warnings, fmt.Sprintf("it does not carry the API and the console on %s: the API does not "+
+			"listen in its subnet; %s", english.And(withoutAPI), setting.InBlock("api", "listen", ":4747")))
 	}
 	return warnings, nil
 }

@@ -198,7 +198,7 @@ func (t *takeover) findSource(ctx context.Context, d *core.Declared, v core.Volu
 		t.refuse(d.Name, "create it there with `docker volume create` and the driver and options that it needs",
 			"service %q needs the volume %s, which does not exist on %s", d.Name, v.Source, where)
 	case len(holders) > 0:
-		t.refuse(d.Name, "copy and allow it there, or "+outside.HintAtConstraint(d.Name, holders[0].Node),
+		t.refuse(d.Name, outside.HintAtSource(d.Name, holders[0].Node, v.Source),
 			"service %q could start on %s, where %s is missing or not allowed", d.Name, where, v.Source)
 	case v.EngineName() != "":
 		t.warn(d.Name, "volume %s starts empty: %s does not exist on %s", v.ID(d.Name), v.Source, where)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/nodesettings"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -103,7 +104,7 @@ func describeMissingCertificates(r state.Reader, s *core.Spec) (lines []string) 
 			line = fmt.Sprintf("route %s has no certificate for %s yet: %s", route.Name, route.Host, c.Failure)
 		case route.HasWildcard():
 			line = fmt.Sprintf("route %s waits for a certificate for %s: the acme block of the voters must have a dns "+
-				"block for that zone", route.Name, route.Host)
+				"block for that zone. If they lack it, %s", route.Name, route.Host, nodesettings.DNSHint(route.Host))
 		default:
 			line = fmt.Sprintf("route %s waits for a certificate for %s: the certificate authority must reach the "+
 				"traffic nodes by that name, at port 80, or at 443 for the challenge tls-alpn-01, unless a dns block "+

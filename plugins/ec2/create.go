@@ -14,6 +14,7 @@ import (
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/durable"
 	"github.com/instarhq/instar/sdk/kit/retry"
+	"github.com/instarhq/instar/sdk/kit/setting"
 	"github.com/instarhq/instar/sdk/kit/statedir"
 )
 
@@ -156,8 +157,8 @@ func (t *target) awaitStart(ctx context.Context, id string) (*machine, error) {
 			return m, nil
 		case time.Since(aws.ToTime(m.LaunchTime)) > t.config.VisibleWithin.Duration:
 			return nil, errors.Join(sdk.InvalidConfig("subnets",
-				"machines in %s get no %s address; use another subnet, or change address in the target",
-				aws.ToString(m.SubnetId), m.tags[tagAddress]), t.terminate(ctx, m))
+				"machines in %s get no %s address; use another subnet, or %s",
+				aws.ToString(m.SubnetId), m.tags[tagAddress], setting.InTarget("address", "private")), t.terminate(ctx, m))
 		}
 		if err := retry.Pause(ctx, t.pause()); err != nil {
 			return nil, err

@@ -143,7 +143,7 @@ func (t *target) health(ctx context.Context) sdk.Health {
 		h.Attributes[sdk.Identity] = t.identity(ctx)
 	}
 	if t.config.Bucket == "" {
-		h.Attributes[sdk.UnsupportedSecrets] = "machines get secrets through S3; set bucket in the target"
+		h.Attributes[sdk.UnsupportedSecrets] = "machines get secrets through S3; " + bucketHint
 	}
 	if t.config.UsageEvery.Duration == 0 {
 		h.Attributes[sdk.UnsupportedUsage] = `the target has usage_every = "0s"`

@@ -18,7 +18,10 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
+
+var bucketHint = "to set bucket in the target, " + setting.InTarget("bucket", "BUCKET")
 
 const (
 	maxUserData = 16 << 10         // EC2's limit, before base64
@@ -37,11 +40,11 @@ func (t *target) setUserData(ctx context.Context, r *request) error {
 	hasSecrets := len(r.spec.Secrets) > 0 || slices.ContainsFunc(r.spec.Mounts, func(m sdk.Mount) bool { return m.Secret })
 	switch {
 	case hasSecrets && t.config.Bucket == "":
-		return sdk.InvalidConfig("secrets", "machines get secrets through S3; set bucket in the target %q", t.name)
+		return sdk.InvalidConfig("secrets", "machines get secrets through S3; %s", bucketHint)
 	case len(data) > maxUserData && t.config.Bucket == "":
 		return sdk.InvalidConfig("mounts",
-			"environment and configs need %d bytes of user data, and EC2 allows %d; set bucket in the target %q",
-			len(data), maxUserData, t.name)
+			"environment and configs need %d bytes of user data, and EC2 allows %d; %s",
+			len(data), maxUserData, bucketHint)
 	case hasSecrets || len(data) > maxUserData:
 		url, err := t.storeScript(ctx, r.spec.ID, r.script)
 		if err != nil {

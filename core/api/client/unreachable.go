@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // unreachable is the error of the system for a connection that could not be made.
@@ -46,7 +47,7 @@ func socketDenied(path string, cause error) error {
 	info, statErr := os.Stat(path)
 	if statErr != nil { // one of its folders is closed
 		return err.WithHint(
-			"use sudo; or set socket in the api block of instard's configuration to a path that others can reach")
+			"use sudo; or, for a path that others can reach, %s", setting.InBlock("api", "socket", "/run/instar.sock"))
 	}
 	if group := writingGroup(info); group != "" {
 		return err.WithHint("use sudo, or add the account to the group %s and log in again", group)

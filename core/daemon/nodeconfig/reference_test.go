@@ -129,7 +129,7 @@ func TestDocumentedDefaults(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		config.files = nil
+		config.files, config.sources = nil, nil
 		return config
 	}
 	documented, found := regexp.MustCompile("Default: `(.*?)`"), 0

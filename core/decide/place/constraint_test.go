@@ -128,7 +128,7 @@ func TestRefusalCountsNodes(t *testing.T) {
 			[]Target{closed(labelled("n1", "rack=a"), "down"), closed(second, "down")},
 			"0 of 1 node: 1 is down",
 		},
-		{"no driver", nil, "no node has driver process"},
+		{"no driver", nil, noDriver},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			req := web(1, 100, 0)

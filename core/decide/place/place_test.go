@@ -7,7 +7,10 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
+
+const noDriver = "no node has driver process; " + setting.Advice + ` compute "process" "local" {}`
 
 func target(node, name string, cpu, memory int64) Target {
 	return Target{Key: Key{node, "process", name}, Healthy: true, Capacity: core.Resources{CPU: cpu, Memory: memory}}
@@ -74,7 +77,7 @@ func TestPlace(t *testing.T) {
 			map[string]Claim{"x": {Key: Key{"n1", "process", "local"}, Resources: core.Resources{Memory: 48 * m}}},
 			"[]", "wanted 1, room for 0: n1/local: memory: 64MiB needed, 48MiB of 96MiB free",
 		},
-		{"no driver", web(1, 0, 0), []Target{other}, nil, "[]", "wanted 1, room for 0: no node has driver process"},
+		{"no driver", web(1, 0, 0), []Target{other}, nil, "[]", "wanted 1, room for 0: " + noDriver},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			l := NewLedger()
@@ -98,7 +101,8 @@ func TestPlaceNamedTarget(t *testing.T) {
 	}
 	req.Target = "huge"
 	_, why = NewLedger().Place(req, []Target{target("n1", "local", 0, 0)})
-	if why != "wanted 2, room for 0: no node has driver process, target huge" {
+	if why != "wanted 2, room for 0: no node has driver process, target huge; "+
+		setting.Hint(`compute "process" "huge" {}`) {
 		t.Errorf("why = %q", why)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/sdk/kit/english"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // explainRefusal describes why some instances have no place: "wanted 3, room for 1: n1/local: cpu: …".
@@ -32,7 +33,7 @@ func explainRefusal(req *Request, placed int, candidates []*candidate, targets [
 		if req.Target != "" {
 			what += ", target " + req.Target
 		}
-		causes = []string{"no node has " + what}
+		causes = []string{"no node has " + what + "; " + setting.NewTarget("compute", req.Driver, req.Target)}
 	case len(causes) == 0:
 		causes = []string{fmt.Sprintf("0 of %s: %s", english.Count(nodes, "node"), excluded)}
 	case excluded != "":

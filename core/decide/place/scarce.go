@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/sdk/kit/english"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // Scarce describes briefly what another instance like those of a request would lack: "cpu on n2, n3; memory on n1".
@@ -38,7 +39,7 @@ func (l *Ledger) Scarce(req Request, targets []Target) string {
 	slices.SortFunc(causes, cmp.Compare)
 	switch excluded, all := countExclusions(&req, targets); {
 	case all == 0:
-		causes = append(causes, "no node has driver "+req.Driver)
+		causes = append(causes, "no node has driver "+req.Driver+"; "+setting.NewTarget("compute", req.Driver, req.Target))
 	case excluded != "":
 		causes = append(causes, "of "+english.Count(all, "node")+" "+excluded)
 	}

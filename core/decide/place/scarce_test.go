@@ -25,7 +25,7 @@ func TestWhatIsScarce(t *testing.T) {
 	}{
 		{[]Target{target("n3", 500, 0), target("n2", 900, 0), target("n1", 0, 1<<20)}, "cpu on n2, n3; memory on n1"},
 		{[]Target{target("n2", 500, 0), draining, sick}, "a healthy target on n5; cpu on n2; of 3 nodes 1 is draining"},
-		{nil, "no node has driver process"},
+		{nil, noDriver},
 		{
 			[]Target{
 				target("n1", 1, 0), target("n2", 1, 0), target("n3", 1, 0), target("n4", 1, 0), target("n5", 1, 0),

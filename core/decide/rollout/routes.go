@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // planRoutes writes the routes that have changed, each with a new generation, and removes those that no data plane has
@@ -302,6 +303,9 @@ func (p *planner) routeLag(route *Route) string {
 		}
 	}
 	if settled == 0 && !route.Removed {
+		if unhealthy == "" {
+			unhealthy = "; if no node has one, " + setting.NewTarget("traffic", route.Spec.Driver, route.Spec.Target)
+		}
 		return "route " + route.Name + " has no healthy traffic target of driver " + route.Spec.Driver + unhealthy
 	}
 	return ""

@@ -24,9 +24,11 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/platform/cause"
+	"github.com/instarhq/instar/core/platform/nodesettings"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/loop"
 	"github.com/instarhq/instar/sdk/kit/retry"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 const (
@@ -76,7 +78,7 @@ func (c *controller) orderCertificate(ctx context.Context, host, email string) {
 func (c *controller) obtainCertificate(ctx context.Context, host, email string) (*issued, error) {
 	if c.Authority.Directory == "" {
 		return nil, core.Errorf(core.CodeUnsupported,
-			"no certificate authority is configured: add an acme block to the configuration of the nodes")
+			"no certificate authority is configured; %s", setting.Hint("acme {}"))
 	}
 	solvers, err := c.chooseSolver(host)
 	if err != nil {
@@ -125,8 +127,8 @@ func (c *controller) chooseSolver(host string) (map[string]acmez.Solver, error) 
 	dns, zone := c.Authority.findDNS(host)
 	if dns == nil {
 		return nil, core.Errorf(core.CodeUnsupported,
-			"a wildcard needs a DNS challenge: add a dns block for %s to the acme block of the voters",
-			strings.TrimPrefix(host, "*."))
+			"a wildcard needs a DNS challenge: add a dns block for %s to the acme block of the voters; %s",
+			strings.TrimPrefix(host, "*."), nodesettings.DNSHint(host))
 	}
 	return map[string]acmez.Solver{kind: &dnsSolver{dns, zone, c.log}}, nil
 }

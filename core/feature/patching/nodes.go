@@ -13,6 +13,7 @@ import (
 	"github.com/instarhq/instar/core/decide/patch"
 	"github.com/instarhq/instar/core/deploy/nodes"
 	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/platform/nodesettings"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/vulnerabilities"
 )
@@ -123,7 +124,7 @@ func (f *Feature) nodeOf(r state.Reader, name, vulnerability string) core.PatchN
 	switch {
 	case machine.Timeout == 0:
 		n.State, n.Note = core.StepRefused,
-			"the configuration of the node has no command to update its machine: maintenance { command = [...] }"
+			"the configuration of the node has no command to update its machine; "+nodesettings.CommandHint("maintenance")
 	case never:
 		n.State, n.Note = core.StepRefused, why+
 			". Use three voters; or drain the node with `instar node drain`, and update it by hand"

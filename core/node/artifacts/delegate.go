@@ -15,6 +15,7 @@ import (
 	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // The headers of a refusal have the code and the hint of its error. The body has the message.
@@ -42,7 +43,8 @@ func delegate[T any](
 	}
 
 	var none error = core.Errorf(core.CodeNotFound, "no reachable node has the target %s/%s",
-		compute.Driver, cmp.Or(compute.Target, "*")).WithHint("configure the target in a node's configuration file")
+		compute.Driver, cmp.Or(compute.Target, "*")).
+		WithHint("%s", setting.NewTarget(core.DriverCompute, compute.Driver, compute.Target))
 	return answer, cmp.Or(missing, unavailable, none)
 }
 

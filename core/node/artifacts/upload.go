@@ -6,12 +6,14 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/driverhost"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 const (
@@ -110,7 +112,12 @@ func (x *Exchange) explainUpload(err error, path string) error {
 	if !ok {
 		return err
 	}
-	explained := core.Errorf(cause.Code, "%s", strings.ReplaceAll(cause.Error(), path, "the upload"))
+
+	// The driver suggests to allow the directory of this one file.
+	message, all := cause.Error(), setting.Value([]string{core.UploadRoot, x.Uploads.Dir()})
+	message = strings.ReplaceAll(message, setting.Value([]string{filepath.Dir(path)}), all)
+
+	explained := core.Errorf(cause.Code, "%s", strings.ReplaceAll(message, path, "the upload"))
 	if strings.Contains(explained.Message, "artifact_sources") {
 		return explained.WithHint("to allow uploads, add %q and %q to that list on all nodes",
 			core.UploadRoot, x.Uploads.Dir())

@@ -39,7 +39,8 @@ func (s *Store) Receive(upload *core.Upload, content io.Reader, use func(path st
 			size += n
 			switch {
 			case size > s.limit:
-				return core.Errorf(core.CodeTooLarge, "the upload exceeds this node's max_upload_bytes of %d", s.limit)
+				return core.Errorf(core.CodeTooLarge, "the upload exceeds this node's max_upload_bytes of %d", s.limit).
+					WithHint("%s", s.hintLimit())
 			case errors.Is(err, io.EOF):
 				return nil
 			case err != nil:
@@ -91,7 +92,7 @@ func (s *Store) concatenate(ctx context.Context, service, list string, file *os.
 			_ = s.discard(service) // otherwise the pieces expire
 			s.mu.Unlock()
 			return core.Errorf(core.CodeTooLarge, "the upload exceeds the leader's limit of %d bytes", s.limit).
-				WithHint("%s", hintLimit)
+				WithHint("%s", s.hintLimit())
 		}
 		if err := scanner.CheckRoom(s.dir); err != nil {
 			return diskError(err)

@@ -31,7 +31,7 @@ func (s *Store) makeRoom(service string, size int64) error {
 		return nil
 	}
 	return core.Errorf(core.CodeTooLarge, "the uploads of the last %.0f minutes exceed the leader's limit of %d bytes",
-		activeFor.Minutes(), s.limit).WithHint("%s", hintLimit)
+		activeFor.Minutes(), s.limit).WithHint("%s", s.hintLimit())
 }
 
 // discard removes the pieces of a service. Its client still has the source, and sends again what it needs. The caller

@@ -20,6 +20,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/scanner"
 	"github.com/instarhq/instar/sdk/kit/retry"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 const (
@@ -68,7 +69,7 @@ func (s *Store) Run(ctx context.Context) error {
 func (s *Store) path(service string, piece core.Digest) (string, error) {
 	if s.limit == 0 {
 		return "", core.Errorf(core.CodeUnsupported, "the leader accepts no uploads: its max_upload_bytes is 0").
-			WithHint("use a URL, a registry, or a path on the nodes")
+			WithHint("use a URL, a registry, or a path on the nodes; or %s", s.raiseLimit())
 	}
 	if err := core.CheckName("service", service); err != nil {
 		return "", err
@@ -122,7 +123,11 @@ func (s *Store) Put(service string, piece core.Digest, data []byte) error {
 	return nil
 }
 
-const hintLimit = "leave out files with .instarignore, or raise max_upload_bytes in the api block of the voters"
+func (s *Store) hintLimit() string { return "leave out files with .instarignore, or " + s.raiseLimit() }
+
+func (s *Store) raiseLimit() string {
+	return setting.InBlock("api", "max_upload_bytes", max(2*s.limit, 10<<30))
+}
 
 func writePiece(path string, data []byte) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {

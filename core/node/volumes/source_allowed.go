@@ -9,6 +9,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/volumedir"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // CheckDeclared refuses the sources that this node does not allow for a service, before an instance needs them. An
@@ -48,9 +49,10 @@ func (v *Config) checkAllowed(use *volumedir.Use) error {
 	for _, source := range slices.Sorted(maps.Keys(v.Reserved)) {
 		applies := source == innermost || core.ContainsSource(use.Resolved, withoutLinks(source))
 		if applies && !namesService(v.Reserved[source], use.Service) {
+			line := "  source " + setting.Value(source) + " { services = " + setting.Value([]string{use.Service}) + " }"
 			return sdk.InvalidConfig("",
-				"this node reserves %s for other services; an administrator can add %q to source %q in instard's configuration",
-				source, use.Service, source)
+				"this node reserves %s for other services; an administrator can %s", source,
+				setting.Hint("volumes {", line, "}"))
 		}
 	}
 	allows := func(source string) bool {
@@ -61,9 +63,8 @@ func (v *Config) checkAllowed(use *volumedir.Use) error {
 		return nil
 	}
 	return sdk.InvalidConfig("",
-		"this node does not let services use %s; an administrator can allow it with volumes { allow = [%q] } in "+
-			"instard's configuration",
-		use.Source, use.Source)
+		"this node does not let services use %s; an administrator can %s",
+		use.Source, setting.InBlock("volumes", "allow", []string{use.Source}))
 }
 
 // innermostReserved returns the reserved source that is closest around a source; empty: there is none.

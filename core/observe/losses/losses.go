@@ -105,7 +105,8 @@ func (l *loss) ofQuorum(m *core.MemberView) []core.Risk {
 
 func ofTraffic(v *state.View, status *core.ClusterStatus, node string) (out []core.Risk) {
 	for _, route := range planning.SoleRoutes(v, node) {
-		out = append(out, finding(core.SeverityCritical, "configure its traffic target on another node",
+		out = append(out, finding(core.SeverityCritical,
+			"copy the block of its traffic target to another node with `instar cluster configure`",
 			"no other node carries route %s", route)...)
 	}
 	for i := range status.Addresses {

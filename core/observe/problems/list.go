@@ -103,6 +103,7 @@ func (f *Finder) inState(v *state.View) []core.Risk {
 		policyRisks(v, now),
 		outdatedSecretRisks(v),
 		feedRisks(v),
+		settingsRisks(v),
 		f.imbalanceRisk(v),
 	)
 }

@@ -156,7 +156,7 @@ func (h *Host) locate(kind core.DriverKind, driver string) (image, error) {
 		return h.images.read(path)
 	}
 	return image{}, core.Errorf(core.CodeNotFound, "no %s in %s", name, strings.Join(h.cfg.PluginDirs, ", ")).
-		WithHint("install the driver, or add its directory to the plugin directories")
+		WithHint("install the driver with `instar cluster configure DIR -driver FILE`")
 }
 
 // accepted is like locate, for a binary that will be launched: a pin or the lock file must have its digest.

@@ -18,6 +18,7 @@ import (
 	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
 	"github.com/instarhq/instar/core/platform/nodesettings"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // Config configures a Host.
@@ -190,7 +191,7 @@ func (h *Host) find(kind core.DriverKind, driver, name string) (*target, error) 
 		}
 	}
 	err := core.Errorf(core.CodeNotFound, "node %s has no %s", h.cfg.Node, targetKey{kind, driver, name})
-	return nil, err.WithHint("configure the target in the node's configuration file")
+	return nil, err.WithHint("%s", setting.NewTarget(kind, driver, name))
 }
 
 // sorted returns the targets by kind, driver and name. The caller holds h.mu.

@@ -7,6 +7,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/nodesettings"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // A driver may quote its configuration in errors and in its health, and these go to the audit log.
@@ -16,12 +17,12 @@ func (t *target) noteSecrets(s *session, config json.RawMessage) {
 	t.scrubber.Store(nodesettings.OfTarget(t.key.kind, t.key.driver, config).Scrubber([]core.Driver{s.public}))
 }
 
-// scrub masks the credentials of the target in a text.
+// scrub masks the credentials of the target in a text of its driver, and names the target in its hints.
 func (t *target) scrub(text string) string {
 	if scrubber := t.scrubber.Load(); scrubber != nil {
-		return scrubber.Replace(text)
+		text = scrubber.Replace(text)
 	}
-	return text
+	return setting.ForTarget(text, setting.Target(t.key.kind, t.key.driver, t.key.name))
 }
 
 // scrubError is scrub for the error of a call.

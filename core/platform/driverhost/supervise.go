@@ -238,7 +238,7 @@ func (t *target) refreshAny(s *session) {
 			Split: health.Attributes[sdk.UnsupportedSplit], Counts: health.Attributes[sdk.UnsupportedCounts],
 			Freeze: health.Attributes[sdk.UnsupportedFreeze], Scan: health.Attributes[sdk.UnsupportedScan],
 			Locks: health.Attributes[sdk.UnsupportedLocks], Projects: health.Attributes[sdk.UnsupportedProjects],
-			Usage: health.Attributes[sdk.UnsupportedUsage], Secrets: health.Attributes[sdk.UnsupportedSecrets],
+			Usage: health.Attributes[sdk.UnsupportedUsage], Secrets: t.scrub(health.Attributes[sdk.UnsupportedSecrets]),
 			Loopback: whyNoLoopback(&s.desc, health, t.config),
 		}
 		st.Unmounted = health.Attributes[sdk.Unmounted]

@@ -71,7 +71,7 @@ func (h SignIn) show(ctx context.Context, _ *struct{}) (SingleSignOn, error) {
 func (h SignIn) signIn(ctx context.Context, meta core.Meta, in *struct{ Body sso.Code }) (SignedIn, error) {
 	if h.Provider == nil {
 		return SignedIn{}, core.Errorf(core.CodeUnsupported, "node %q has no identity provider", h.Node).
-			WithHint("add the sso block to the configuration of every voter")
+			WithHint("%s", sso.SetupHint)
 	}
 	user, err := h.Provider.Identify(ctx, in.Body)
 	if err != nil {

@@ -2,6 +2,7 @@ package statusapi
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -74,6 +75,9 @@ func (h Changes) notices(ctx context.Context, in *eventsInput, rec *core.Record)
 		return object.Value, err == nil
 	}
 	for _, n := range notice.Of(rec, before) {
+		if strings.HasPrefix(n.Object, string(core.KindNodeSettings)+"/") && !caller.ReadsKind(core.KindNodeSettings) {
+			continue
+		}
 		if state.IsNamed(caller.View(), n.Service, in.Service) && caller.MayRead(n.Service) {
 			wanted = append(wanted, visibility.Notice(caller, n))
 		}

@@ -5,18 +5,23 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // Risks returns the problems of shared and of removed targets, for the status and for the check of the cluster.
 func Risks(r state.Reader) (out []core.Risk) {
 	for _, v := range unconfigured(r) {
+		kind, rest, _ := strings.Cut(v.ID, "/")
+		driver, name, _ := strings.Cut(rest, "/")
 		out = append(out, core.Risk{
 			Code: core.ProblemDriver, Severity: core.SeverityWarning, Subject: v.ID, Node: v.Node,
 			Message: "target " + v.ID + " on " + v.Node + " has instances that may still run, but " + v.Uncontrolled,
-			Hint:    "add its block again, and restart instard. If it is gone for good: " + GiveUpCommand(v.ID, v.Node),
+			Hint: setting.NewTarget(kind, driver, name) + ", with its former attributes. If it is gone for good: " +
+				GiveUpCommand(v.ID, v.Node),
 		})
 	}
 

@@ -55,8 +55,8 @@ func (t *target) FindEvidence(
 	case answered && (answer.StatusCode == http.StatusUnauthorized || answer.StatusCode == http.StatusForbidden):
 		return sdk.InvalidConfig("artifact.source",
 			"%s denies access to the signatures and bills of materials of %s: check the credentials in "+
-				"registry_config of the target: %w",
-			reference.Domain(s.ref), reference.FamiliarString(s.ref), err)
+				"registry_config of the target: %w; %s",
+			reference.Domain(s.ref), reference.FamiliarString(s.ref), err, credentialsHint)
 	}
 	return sdk.Unavailable(retryAfter, "read the signatures and bills of materials of %s: %w",
 		reference.FamiliarString(s.ref), err)

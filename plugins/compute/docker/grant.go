@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 const allGPUs = "all"
@@ -45,7 +46,8 @@ func (n *nodePath) UnmarshalText(text []byte) error {
 }
 
 func notAllowed(attribute, what string) error {
-	return sdk.InvalidConfig(attribute, "the target does not allow %q: add it to its allowed_%s", what, attribute)
+	return sdk.InvalidConfig(attribute, "the target does not allow %q; %s", what,
+		setting.Allow("allowed_"+attribute, what))
 }
 
 // matchesAny reports whether a name matches one of the patterns. An invalid pattern matches nothing.
@@ -109,16 +111,18 @@ func (p *plan) grantPrivileges(host *container.HostConfig, target targetConfig) 
 	}
 	host.Privileged = p.cfg.Privileged
 
-	const refusal = "it gives root on the machine, which the target does not allow: add %q to its allowed_privileged"
+	const refusal = "it gives root on the machine, which the target does not allow; %s"
 	switch {
 	case target.allowsPrivileges(p.spec.Service):
 	case p.cfg.Privileged:
-		return sdk.InvalidConfig("privileged", refusal, p.spec.Service)
+		return sdk.InvalidConfig("privileged", refusal, p.privilegeHint())
 	case len(p.cfg.HostNamespaces) > 0:
-		return sdk.InvalidConfig("host_namespaces", refusal, p.spec.Service)
+		return sdk.InvalidConfig("host_namespaces", refusal, p.privilegeHint())
 	}
 	return nil
 }
+
+func (p *plan) privilegeHint() string { return setting.Allow("allowed_privileged", p.spec.Service) }
 
 func (p *plan) grantGPUs(host *container.HostConfig, allowed []string) error {
 	if len(p.cfg.GPUs) == 0 {
@@ -164,8 +168,8 @@ func (p *plan) checkNodeFile(f nodePath, target targetConfig) error {
 	info, err := os.Stat(f.source) // the engine reports a missing file
 	isDirectory := p.bind && err == nil && info.IsDir()
 	if isDirectory || f.source == "/" {
-		return sdk.InvalidConfig("node_files", "%s is a directory: declare a volume with this source, or add %q to "+
-			"allowed_privileged of the target", f.source, p.spec.Service)
+		return sdk.InvalidConfig("node_files", "%s is a directory: declare a volume with this source, or %s",
+			f.source, p.privilegeHint())
 	}
 
 	entry := f.source

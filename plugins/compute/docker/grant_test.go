@@ -67,7 +67,7 @@ func TestTargetLimitsPartsOfTheMachine(t *testing.T) {
 		`"node_files": ["/srv/licence"]`:           "allowed_node_files",
 		`"node_files": ["/usr"]`:                   "is a directory",
 		`"publish": ["53:1/udp", "[::1]:8000:80"]`: "",
-		`"publish": ["53:53"]`:                     `"53/tcp": add it to its allowed_publish`,
+		`"publish": ["53:53"]`:                     `{ allowed_publish = ["53/tcp"] }`,
 		`"publish": ["8010-8011:80-81"]`:           `"8011/tcp"`,
 		`"publish": ["8000"]`:                      "not valid",
 		`"shm_size": "much"`:                       "not a valid size",

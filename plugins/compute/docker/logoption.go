@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // A logging driver has the engine's permissions: with a path in an option, a service could read or write any file of
@@ -48,11 +49,12 @@ func (c targetConfig) checkLogOptions(options map[string]string) error {
 		switch {
 		case plainLogOptions[name], slices.Contains(c.AllowedLogOptions, name):
 		case !addressLogOptions[name]:
-			return sdk.InvalidConfig("log_options", "the target does not allow %s: add it to its allowed_log_options", name)
+			return sdk.InvalidConfig("log_options", "the target does not allow %s; %s", name,
+				setting.Allow("allowed_log_options", name))
 		case !isNetworkAddress(options[name]):
 			return sdk.InvalidConfig("log_options",
-				"%s: %q is not a valid network address (example: tcp://192.0.2.1:514); to use a socket of the machine, "+
-					"add the option to the target's allowed_log_options", name, options[name])
+				"%s: %q is not a valid network address (example: tcp://192.0.2.1:514); to use a socket of the machine, %s",
+				name, options[name], setting.Allow("allowed_log_options", name))
 		}
 	}
 	return nil

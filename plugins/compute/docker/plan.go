@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/setting"
 	"github.com/instarhq/instar/sdk/kit/statedir"
 )
 
@@ -60,7 +61,7 @@ func (t *target) plan(spec sdk.InstanceSpec) (plan, error) {
 	}
 	if len(p.mounts) > 0 && !p.bind && p.cfg.ReadOnly {
 		return p, sdk.InvalidConfig("read_only", "this target copies config mounts into its containers, "+
-			"which is impossible with a read-only root: remove one of them, or set mounts of the target to bind")
+			"which is impossible with a read-only root: remove one of them, or %s", setting.InTarget("mounts", "bind"))
 	}
 	if spec.Resources.CPU > 0 && spec.Resources.CPU < minCPU {
 		return p, sdk.InvalidConfig("resources.cpu", "%d is less than the engine's minimum of %d thousandths of a core",

@@ -12,7 +12,10 @@ import (
 	"github.com/distribution/reference"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
+
+var credentialsHint = "for credentials, " + setting.InTarget("registry_config", "/PATH/OF/config.json")
 
 // explainRegistry adds a code to an error of a registry. Only a clear refusal is permanent. All other errors between an
 // engine and a registry can be retried. The constructors of the sdk keep only one cause, so fmt.Errorf joins two.
@@ -25,8 +28,8 @@ func (t *target) explainRegistry(ref reference.Named, err error) error {
 		// Registries also answer so for a name that they do not know. After NotFound, instard asks for the image on
 		// another node, where it may have been built.
 		return sdk.NotFound("%w", fmt.Errorf(
-			"%w to %s: the image does not exist, or registry_config of the target has no valid credentials for %s: %w",
-			errDenied, reference.FamiliarString(ref), reference.Domain(ref), err))
+			"%w to %s: the image does not exist, or registry_config of the target has no valid credentials for %s: %w; %s",
+			errDenied, reference.FamiliarString(ref), reference.Domain(ref), err, credentialsHint))
 	case http.StatusNotFound:
 		return sdk.NotFound("%w", err)
 	case http.StatusNotAcceptable:

@@ -15,6 +15,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // Networks with a special meaning.
@@ -58,7 +59,7 @@ func (c *workloadConfig) read(spec sdk.InstanceSpec, target targetConfig) error 
 	for n, name := range c.CapAdd {
 		if !target.allowsCapability(name) {
 			return sdk.InvalidConfig(fmt.Sprintf("cap_add[%d]", n),
-				"the target does not allow %s: add it to its allowed_capabilities", name)
+				"the target does not allow %s; %s", name, setting.Allow("allowed_capabilities", string(name)))
 		}
 	}
 	if c.LogDriver == "" && len(c.LogOptions) > 0 {
@@ -98,7 +99,8 @@ func (c *workloadConfig) checkNetworks(target targetConfig) error {
 		case !networkRE.MatchString(name) || name == networkDefault:
 			return sdk.InvalidConfig(at, "%q is not a valid network name", name)
 		case !target.allowsNetwork(name):
-			return sdk.InvalidConfig(at, "the target does not allow network %q: add it to its allowed_networks", name)
+			return sdk.InvalidConfig(at, "the target does not allow network %q; %s", name,
+				setting.Allow("allowed_networks", name))
 		case (name == networkHost || name == networkNone) && len(c.Networks) > 1:
 			return sdk.InvalidConfig(at, "%q cannot be combined with other networks", name)
 		case slices.Contains(c.Networks[:n], name):

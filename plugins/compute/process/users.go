@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // users assigns a unique user id to every instance, unless its service keeps one (users_kept.go).
@@ -42,8 +43,8 @@ func (u *users) assign(owner string) (int, error) {
 			return id, nil
 		}
 	}
-	return 0, sdk.Unavailable(0, "no free user id in %d-%d: enlarge uid_range of the target",
-		u.within.first, u.within.last)
+	return 0, sdk.Unavailable(0, "no free user id in %d-%d; for a larger range, %s",
+		u.within.first, u.within.last, setting.InTarget("uid_range", "FIRST-LAST"))
 }
 
 // claim assigns a certain id to an instance, unless another one has it.
@@ -86,9 +87,8 @@ func (t *target) chooseUser(spec *sdk.InstanceSpec, asked string) (uid, gid *int
 	cfg := t.settings()
 	if asked != "" && asked != cfg.User && !slices.Contains(cfg.AllowedUsers, asked) {
 		return nil, nil, false, sdk.InvalidConfig("user",
-			"the target %q does not allow the user %q; an administrator can add it to allowed_users in the block "+
-				"compute \"process\" %q of "+
-				"instard's configuration on this node, and restart instard", t.name, asked, t.name)
+			"the target %q does not allow the user %q; an administrator can %s",
+			t.name, asked, setting.Allow("allowed_users", asked))
 	}
 	if asked == "" {
 		asked = cfg.User

@@ -9,6 +9,7 @@ import (
 
 	"github.com/instarhq/instar/plugins/compute/process/launch"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // viewSupport says whether instances can have their own mount namespace, and if not, why.
@@ -56,7 +57,7 @@ func (t *target) planView(uid, gid *int, own, tree string) (*launch.View, error)
 	if hide != t.dir {
 		return nil, sdk.Unavailable(0,
 			"instances run as user %d, which cannot pass through %s to the state directory, and %s: "+
-				"give it the right to (chmod o+x), or set user of the target", *uid, hide, t.view.reason)
+				"give it the right to (chmod o+x), or %s", *uid, hide, t.view.reason, setting.InTarget("user", "USER"))
 	}
 	return nil, nil
 }

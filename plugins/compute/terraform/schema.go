@@ -9,6 +9,7 @@ import (
 	"github.com/zclconf/go-cty/cty"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 const doc = "Each instance is one application of a Terraform or OpenTofu module, with a state of its own. A change " +
@@ -105,7 +106,8 @@ func (c *targetConfig) binary() (string, error) {
 		}
 	}
 	return "", sdk.Unavailable(time.Minute,
-		"neither terraform nor tofu is in PATH: install one of them, or set binary in the target's configuration")
+		"neither terraform nor tofu is in PATH: install one of them, or %s",
+		setting.InTarget("binary", "/PATH/OF/tofu"))
 }
 
 // workload is a decoded compute block.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // hasParent reports whether a source has .. as a part of its path, which could lead out of what is allowed.
@@ -56,6 +57,7 @@ func isInside(path, dir string) bool {
 }
 
 func (c *targetConfig) notAllowed(source string) error {
-	return sdk.InvalidConfig("artifact.source", "%s is not among the modules that the target's configuration allows: %s",
-		source, strings.Join(c.Modules, ", "))
+	return sdk.InvalidConfig("artifact.source",
+		"%s is not among the modules that the target's configuration allows: %s; %s",
+		source, strings.Join(c.Modules, ", "), setting.Allow("modules", source))
 }

@@ -20,6 +20,7 @@ import (
 	"oras.land/oras-go/v2/registry/remote/errcode"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/setting"
 	"github.com/instarhq/instar/sdk/kit/statedir"
 )
 
@@ -200,8 +201,8 @@ func explainRegistry(source string, err error) error {
 		return sdk.NotFound("the registry has no image %s", source)
 	case errors.Is(err, auth.ErrBasicCredentialNotFound), has(http.StatusUnauthorized), has(http.StatusForbidden):
 		return sdk.InvalidConfig("artifact.source",
-			"the registry denies access to %s: check the name and the target's pull_secrets, or name the image by digest",
-			source)
+			"the registry denies access to %s: check the name, name the image by digest, or %s",
+			source, setting.Allow("pull_secrets", "SECRET"))
 	}
 	return sdk.Unavailable(0, "cannot read image %s: %w", source, err)
 }

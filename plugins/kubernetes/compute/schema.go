@@ -13,6 +13,7 @@ import (
 
 	"github.com/instarhq/instar/plugins/kubernetes/kube"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 var targetSchema = slices.Concat(kube.Schema, sdk.Schema{
@@ -114,7 +115,8 @@ type workloadConfig struct {
 func (w *workloadConfig) check(target *targetConfig) error {
 	if w.ServiceAccount != "" && !slices.Contains(target.ServiceAccounts, w.ServiceAccount) {
 		return sdk.InvalidConfig("service_account",
-			"the target does not allow %q; an administrator can add it to allowed_service_accounts", w.ServiceAccount)
+			"the target does not allow %q; an administrator can %s", w.ServiceAccount,
+			setting.Allow("allowed_service_accounts", w.ServiceAccount))
 	}
 	for key, value := range w.NodeSelector {
 		if fixed, ok := target.NodeSelector[key]; ok && fixed != value {

@@ -11,6 +11,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"github.com/instarhq/instar/sdk/kit/durable"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // WriteContent writes the files of an image in the format of `docker save`, so that a scanner treats them and their
@@ -65,7 +66,8 @@ func (s Store) writeLayer(path string, fill func(io.Writer) error) (digest.Diges
 	limit := sizeLimit{left: s.MaxSize}
 	err = errors.Join(fill(io.MultiWriter(&limit, packed, sum.Hash())), packed.Close(), file.Close())
 	if limit.left < 0 {
-		return "", invalid("the files of the disk are larger than the max_image_size of the target")
+		return "", invalid("the files of the disk are larger than the max_image_size of the target; %s",
+			setting.InTarget("max_image_size", "SIZE"))
 	}
 	return sum.Digest(), durable.Explain(err, s.Dir)
 }

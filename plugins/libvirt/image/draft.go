@@ -22,6 +22,7 @@ import (
 	"github.com/ulikunitz/xz"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // draft is an image whose parts are being written.
@@ -148,7 +149,8 @@ func (d *draft) copySparse(ctx context.Context, file *os.File, r io.Reader) erro
 		}
 		d.size += n
 		if d.size > d.limit {
-			return invalid("the image is larger than %s, the max_image_size of the target", humanize.IBytes(uint64(d.limit)))
+			return invalid("the image is larger than %s, the max_image_size of the target; %s", humanize.IBytes(uint64(d.limit)),
+				setting.InTarget("max_image_size", humanize.IBytes(2*uint64(d.limit))))
 		}
 		if bytes.Count(block.Bytes(), []byte{0}) < block.Len() {
 			if _, err := file.WriteAt(block.Bytes(), offset); err != nil {

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 
 	oci "github.com/opencontainers/image-spec/specs-go/v1"
 	"oras.land/oras-go/v2"
@@ -20,6 +21,7 @@ import (
 	"oras.land/oras-go/v2/registry/remote/errcode"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // manifest is a manifest with layers, or an index with a manifest for each platform.
@@ -81,7 +83,7 @@ func (s Store) Versions(ctx context.Context, source string) (tags []string, err 
 		return nil
 	})
 	if err != nil {
-		return nil, registryError(source, err)
+		return nil, registryError(repo.Reference.String(), err)
 	}
 	return tags, nil
 }
@@ -147,9 +149,11 @@ func registryError(name string, err error) error {
 	case errors.Is(err, errdef.ErrNotFound):
 		return statusError(name, http.StatusNotFound)
 	case errors.Is(err, auth.ErrBasicCredentialNotFound), answered && answer.StatusCode == http.StatusUnauthorized:
-		return invalid("%s: the registry needs valid credentials in the target's registry_config", name)
+		return invalid("%s: the registry needs valid credentials; %s", name,
+			setting.InTarget("registry_config", "/PATH/OF/config.json"))
 	case errors.Is(err, http.ErrSchemeMismatch):
-		return invalid("%s: the registry has no TLS; add it to the target's insecure_registries", name)
+		host, _, _ := strings.Cut(name, "/")
+		return invalid("%s: the registry has no TLS; %s", name, setting.Allow("insecure_registries", host))
 	case answered:
 		return statusError(name, answer.StatusCode)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/core/platform/identity/sso"
 )
 
 const (
@@ -41,7 +42,7 @@ func (u commands) signIn(c *cli.Context, options client.Options) (string, error)
 	}
 	if !provider.Enabled {
 		return "", ui.Failed("the cluster has no identity provider").
-			WithHint("use a token, or add an sso block to the configuration of every voter")
+			WithHint("use a token; or %s", sso.SetupHint)
 	}
 	page, err := url.Parse(provider.AuthorizationURL)
 	if err != nil || page.Scheme != "https" && page.Scheme != "http" {

@@ -16,6 +16,7 @@ import (
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/sdk/kit/english"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // read returns the set of a project for a cluster. It converts the files several times: the earlier sets tell which
@@ -206,7 +207,7 @@ func (p *composeProject) explainRefusal(c *cli.Context, refusal error) {
 		return
 	}
 
-	p.tell(c, "if a node does not allow something, here is all that the project needs in its configuration:")
+	p.tell(c, "if a node does not allow something, here is all that the project needs; "+setting.Advice)
 	for line := range strings.SplitSeq(p.result.NodeConfig, "\n") {
 		p.tell(c, "  "+line)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/sdk/kit/english"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 func (u commands) importCommand() *cli.Command {
@@ -147,7 +148,7 @@ func (u commands) printImported(r imported, allNotes bool) error {
 	u.SayDone("%s declares %s, with %s\n", r.File, english.Count(len(r.Services), "service"),
 		english.Count(len(r.Notes), "note"))
 	if r.NodeConfig != "" {
-		u.Say("next:  add to the configuration of the nodes, and restart instard:\n         %s\n",
+		u.Say("next:  %s\n         %s\n", setting.Advice,
 			strings.ReplaceAll(r.NodeConfig, "\n", "\n         "))
 	}
 	for _, s := range r.Secrets {

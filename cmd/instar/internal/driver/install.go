@@ -19,6 +19,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/daemon/nodeconfig"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 func (u commands) driverInstallCommand() *cli.Command {
@@ -116,15 +117,14 @@ func (u commands) printInstallation(out *installed.Outcome, hasTarget bool) erro
 		outcome, out.Kind, u.Style.Bold(out.Name), table.Clean(out.Version), out.Protocol)
 	u.Say("  %s\n  %s   %s\n", out.Path, out.Digest, table.Size(out.Size))
 	if !out.Searched {
-		u.Say("instard does not search this directory: add plugin_dirs = [%q] to its configuration, and restart it.\n",
-			filepath.Dir(out.Path))
+		u.Say("instard does not search this directory; %s\n",
+			setting.Hint("plugin_dirs = "+setting.Value([]string{filepath.Dir(out.Path)})))
 	}
 	if out.Already || out.Replaced != "" || hasTarget {
 		return nil
 	}
-	_, err := fmt.Fprintf(u.Out,
-		"To use it, add a target to the configuration of instard and restart instard. Instances keep running:\n"+
-			"  %s %q \"NAME\" { }      # attributes: instar driver docs %s\n", out.Kind, out.Name, out.Name)
+	_, err := fmt.Fprintf(u.Out, "To use it, %s\n  %s {}      # attributes: instar driver docs %s\n",
+		setting.Advice, setting.Target(out.Kind, out.Name, ""), out.Name)
 	return err
 }
 
@@ -257,7 +257,7 @@ func localNode(c *cli.Context) (installed.Machine, error) {
 		if err != nil {
 			return m, err
 		}
-		m.Plugins, m.Address = config.PluginDirs, config.Socket
+		m.Plugins, m.Address, m.Pins = config.PluginDirs, config.Socket, config.Pins
 		m.Targets = []installed.Block{}
 		for _, t := range config.Targets {
 			values, err := t.Decode(nil, false)

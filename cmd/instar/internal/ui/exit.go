@@ -7,6 +7,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // The exit codes, the same for every command.
@@ -70,10 +71,10 @@ func (u *UI) ReportError(err error) int {
 	}
 	code, message, hint := describe(err)
 	if message != "" {
-		u.SayErr("%s %s\n", u.errStyle.Bad("error:"), message)
+		u.SayErr("%s %s\n", u.errStyle.Bad("error:"), setting.Unfold(message))
 	}
 	if hint != "" {
-		u.SayErr("%s %s\n", u.errStyle.Faint(" hint:"), hint)
+		u.SayErr("%s %s\n", u.errStyle.Faint(" hint:"), setting.Unfold(hint))
 	}
 	return code
 }

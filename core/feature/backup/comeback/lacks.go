@@ -13,6 +13,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/place"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // findLacks returns what a service needs, and neither the node nor the backup has. What only a driver knows, such as a
@@ -63,6 +64,7 @@ func findTargets(node *core.Node, kind core.DriverKind, driver, name string) (us
 	if name != "" {
 		lack += fmt.Sprintf(" %q", name)
 	}
+	lack += "; " + setting.NewTarget(kind, driver, name)
 
 	for _, t := range node.Targets {
 		switch {

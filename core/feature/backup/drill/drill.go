@@ -22,6 +22,7 @@ import (
 	"github.com/instarhq/instar/core/platform/backupindex"
 	"github.com/instarhq/instar/core/platform/restic"
 	"github.com/instarhq/instar/core/platform/sandbox"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // InsideCommand is the command of instard that reads an Order, and prints Events.
@@ -65,7 +66,8 @@ type Event struct {
 // Run runs a drill, and removes all that it has created. Every failure is in the report.
 func (c Config) Run(ctx context.Context, request Request) (report core.DrillReport) {
 	limit := cmp.Or(c.Timeout, defaultTimeout)
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("it has not ended within its timeout of %s", limit))
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("it has not ended within its timeout of %s; %s",
+		limit, setting.InBlock("drills", "timeout", (2*limit).String())))
 	defer cancel()
 
 	if err := c.run(ctx, &Order{Request: request, Began: time.Now()}, &report); err != nil {
@@ -122,7 +124,8 @@ func (c Config) run(ctx context.Context, order *Order, report *core.DrillReport)
 
 	err = c.runInside(ctx, box, order, report)
 	if _, failure := Verdict(nil, report); cmp.Or(err, failure) != nil && box.HasLackedMemory() {
-		return fmt.Errorf("a program was killed for lack of memory; the limit of the drill is %d MiB", limits.Memory>>20)
+		return fmt.Errorf("a program was killed for lack of memory; the limit of the drill is %d MiB; %s", limits.Memory>>20,
+			setting.InBlock("drills", "memory", fmt.Sprintf("%dMiB", 2*limits.Memory>>20)))
 	}
 	return cmp.Or(context.Cause(ctx), err)
 }

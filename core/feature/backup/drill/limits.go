@@ -15,6 +15,7 @@ import (
 	"github.com/instarhq/instar/core/platform/sandbox"
 	"github.com/instarhq/instar/core/platform/volumedir"
 	"github.com/instarhq/instar/sdk/kit/retry"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 const (
@@ -91,7 +92,8 @@ func CheckRoom(dir string, more int64) error {
 		return core.Errorf(core.CodeUnavailable,
 			"no room on the disk of %s: %d MiB are free, and the drill needs %d MiB, of which %d MiB must stay free",
 			dir, free>>20, (more+reserve)>>20, reserve>>20).
-			WithHint("name fewer services, or give drills a directory on another disk")
+			WithHint("name fewer services, or give drills a directory on another disk; %s",
+				setting.InBlock("drills", "dir", "/PATH/OF/DIRECTORY"))
 	}
 	return volumedir.CheckInodes(dir)
 }

@@ -20,7 +20,9 @@ import (
 	"github.com/instarhq/instar/core/decide/patch"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
+	"github.com/instarhq/instar/core/platform/nodesettings"
 	"github.com/instarhq/instar/core/platform/scanner"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 const defaultTimeout = 30 * time.Minute
@@ -82,8 +84,8 @@ func (r *Runner) Types(compute core.Compute) ([]string, error) {
 	case compute.Driver == core.ImageDriver:
 		return []string{"deb", "apk", "rpm"}, nil
 	}
-	return nil, fmt.Errorf("the configuration of the leader %s has no block derive %q with a command",
-		r.Node, compute.Driver)
+	return nil, fmt.Errorf("the configuration of the leader %s has no block derive %q with a command; %s",
+		r.Node, compute.Driver, nodesettings.CommandHint("derive "+setting.Value(compute.Driver)))
 }
 
 func (r *Runner) findTarget(driver, name string) (datadir.Target, error) {
@@ -92,8 +94,8 @@ func (r *Runner) findTarget(driver, name string) (datadir.Target, error) {
 			return t, nil
 		}
 	}
-	return datadir.Target{}, fmt.Errorf("the leader derives, and %s has no target %s/%s",
-		r.Node, driver, cmp.Or(name, "*"))
+	return datadir.Target{}, fmt.Errorf("the leader derives, and %s has no target %s/%s; %s",
+		r.Node, driver, cmp.Or(name, "*"), setting.NewTarget(core.DriverCompute, driver, name))
 }
 
 // Derive runs the command, and returns its result as a pinned artifact.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
+	"github.com/instarhq/instar/core/platform/nodesettings"
 	"github.com/instarhq/instar/core/platform/systemd"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/durable"
@@ -51,7 +52,8 @@ func (r *Reporter) advanceCommand(ctx context.Context, view *state.View) (run *c
 			"what the command has done is not known: "+dir+" is gone"), false, nil
 	case len(r.Command) == 0 || len(r.Runner) == 0:
 		return r.newResult(r.Now(), patch.ID, false,
-			"the configuration of the node has no command that brings its machine up to date"), false, nil
+			"the configuration of the node has no command that brings its machine up to date; "+
+				nodesettings.CommandHint("maintenance")), false, nil
 	default:
 		j, err = r.prepareCommand(dir, patch, node)
 		if err != nil {

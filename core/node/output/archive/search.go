@@ -12,13 +12,15 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/sdk/kit/logline"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // Search yields the matching lines in the order of time, up to the newest that the drivers have.
 func (a *Archive) Search(ctx context.Context, search core.LogSearch) iter.Seq[core.LogEntry] {
 	return func(yield func(core.LogEntry) bool) {
 		if a.cfg.Disabled {
-			yield(core.LogEntry{Node: a.cfg.Node, Missing: "it keeps no output, because its max_size is 0"})
+			yield(core.LogEntry{Node: a.cfg.Node, Missing: "it keeps no output, because its max_size is 0; " +
+				setting.InBlock("output", "max_size", "1GiB")})
 			return
 		}
 

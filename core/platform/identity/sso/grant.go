@@ -70,7 +70,7 @@ func (c *Config) authorize(user claims) (identity.Caller, error) {
 	}
 	return identity.Caller{}, core.Errorf(core.CodeDenied,
 		"%s has no role: no role block names this user or one of the groups %q", name, groups).
-		WithHint("an administrator can add one to the sso block")
+		WithHint("%s", roleHint(name))
 }
 
 // nameOf returns the name of a user for the audit log.

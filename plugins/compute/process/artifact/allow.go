@@ -7,6 +7,8 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // CheckBase validates an element of Limits.Sources.
@@ -75,9 +77,10 @@ func (l Limits) allowURL(u *url.URL) error {
 			return nil
 		}
 	}
-	return l.notAllowed(u.Redacted())
+	return l.notAllowed(u.Redacted(), u.Scheme+"://"+u.Host+path.Dir(u.EscapedPath()))
 }
 
-func (l Limits) notAllowed(source string) error {
-	return refuse("%s is not below any of the target's artifact_sources (%s)", source, strings.Join(l.Sources, ", "))
+func (l Limits) notAllowed(source, parent string) error {
+	return refuse("%s is not below any of the target's artifact_sources (%s); %s", source, strings.Join(l.Sources, ", "),
+		setting.Allow("artifact_sources", parent))
 }

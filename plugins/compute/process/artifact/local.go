@@ -7,11 +7,13 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/instarhq/instar/plugins/compute/process/pack"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/nodefile"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // local is a file or a directory of this node.
@@ -58,13 +60,14 @@ func (l local) open() (*opened, error) {
 	}
 	found, place, err := reader.Open(l.path)
 	if err != nil && !l.limits.mayContain(l.path) {
-		return nil, l.limits.notAllowed(l.path) // do not reveal whether a forbidden file exists
+		// Do not reveal whether a forbidden file exists.
+		return nil, l.limits.notAllowed(l.path, filepath.Dir(l.path))
 	}
 	if err != nil {
 		return nil, sourceError(l.path, err)
 	}
 	if !l.limits.allowsPath(place) {
-		return nil, errors.Join(l.limits.notAllowed(l.path), found.Close())
+		return nil, errors.Join(l.limits.notAllowed(l.path, filepath.Dir(l.path)), found.Close())
 	}
 	return &opened{found, place, reader}, nil
 }
@@ -77,8 +80,8 @@ func sourceError(path string, err error) error {
 		return refuse("%s is in instard's data directory, which cannot be deployed", path)
 	case errors.As(err, &forbidden):
 		return refuse("only an administrator at the node's socket can deploy %s, because %w: let all users read it "+
-			"(chmod o+rX), "+
-			"or put its directory into artifact_sources of the target", path, forbidden)
+			"(chmod o+rX); or, to allow only listed sources, %s",
+			path, forbidden, setting.Allow("artifact_sources", filepath.Dir(path)))
 	case errors.Is(err, nodefile.ErrNotFile):
 		return refuse("%s is not a file or directory", path)
 	case errors.Is(err, fs.ErrNotExist):

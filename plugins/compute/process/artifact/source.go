@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // source is a source of an artifact's bytes.
@@ -62,7 +63,8 @@ func findURL(text, checksum string, limits Limits) (source, error) {
 // copyLimited copies r to w. It fails if r is larger than the limit, or ctx ends.
 func copyLimited(ctx context.Context, w io.Writer, r io.Reader, total int64, limits Limits, progress Progress) error {
 	if total > limits.Bytes {
-		return refuse("the artifact has %d bytes; the limit is %d (artifact_max_bytes of the target)", total, limits.Bytes)
+		return refuse("the artifact has %d bytes; the limit is %d; %s", total, limits.Bytes,
+			setting.InTarget("artifact_max_bytes", 2*total))
 	}
 	var done int64
 	buffer := make([]byte, 128<<10)
@@ -78,7 +80,8 @@ func copyLimited(ctx context.Context, w io.Writer, r io.Reader, total int64, lim
 		}
 		done += int64(n)
 		if done > limits.Bytes {
-			return refuse("the artifact is larger than the limit of %d bytes (artifact_max_bytes of the target)", limits.Bytes)
+			return refuse("the artifact is larger than the limit of %d bytes; %s", limits.Bytes,
+				setting.InTarget("artifact_max_bytes", 2*limits.Bytes))
 		}
 		if progress != nil {
 			progress(done, max(total, 0))

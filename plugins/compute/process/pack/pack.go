@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // Folder describes a folder to pack.
@@ -107,7 +108,8 @@ func (p *packer) addCounted(dir *os.Root, name string, entry fs.DirEntry) error 
 		p.Progress(p.done, 0)
 	}
 	if err == nil && p.done > p.MaxBytes {
-		err = refuse("%s is larger than the limit of %d bytes (artifact_max_bytes of the target)", p.Path, p.MaxBytes)
+		err = refuse("%s is larger than the limit of %d bytes; %s", p.Path, p.MaxBytes,
+			setting.InTarget("artifact_max_bytes", 2*p.MaxBytes))
 	}
 	return err
 }

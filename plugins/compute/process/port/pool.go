@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
 // Range is a range of port numbers, both ends included.
@@ -126,7 +127,8 @@ func (p *Pool) take(port sdk.Port) (int, error) {
 			return n, nil
 		}
 	}
-	return 0, sdk.Unavailable(0, "no free port in %s for port %q: enlarge port_range of the target", p.within, port.Name)
+	return 0, sdk.Unavailable(0, "no free port in %s for port %q; for a larger range, %s", p.within, port.Name,
+		setting.InTarget("port_range", "FIRST-LAST"))
 }
 
 // reserve reports whether a port is free and no other pool has reserved it, and reserves it then.

@@ -46,7 +46,7 @@ func (m Machine) checkFit(ctx context.Context, driver sdk.Driver, d *sdk.Descrip
 		}
 		if err != nil && sdk.CodeOf(err) != sdk.CodeUnsupported {
 			return misfit(d, fmt.Sprintf("the target %q", t.Name), err).
-				WithHint("change its block, repeat this command with -config FILE, and restart instard; or use -force")
+				WithHint("`instar cluster configure DIR -driver FILE` changes the block and the driver together; or use -force")
 		}
 	}
 

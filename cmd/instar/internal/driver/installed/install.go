@@ -67,6 +67,9 @@ func (m Machine) Install(ctx context.Context, r Request) (Outcome, error) {
 	if err != nil {
 		return Outcome{}, err
 	}
+	if err := m.checkUnpinned(i.Kind, i.Name); err != nil {
+		return Outcome{}, err
+	}
 	i.Path, i.Digest, i.Size = filepath.Join(dir, i.fileName()), copied.digest, copied.size
 	i.Origin, i.At = source.origin, time.Now().UTC().Truncate(time.Second)
 	out, err := m.place(copied.path, i.Installation, r.Upgrade)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
+	"github.com/instarhq/instar/core/platform/nodesettings"
 )
 
 // Machine says where the node of this machine keeps its drivers.
@@ -19,6 +20,23 @@ type Machine struct {
 	Plugins []string // the plugin directories of the configuration
 	Address string   // of the node's API, for messages
 	Targets []Block  // of the configuration; nil: those of the last start of instard
+
+	Pins []nodesettings.Pin // of the configuration, if there are Targets
+}
+
+// checkUnpinned refuses a driver whose installation would have no effect.
+func (m Machine) checkUnpinned(kind core.DriverKind, name string) error {
+	pins := m.Pins
+	kept, _ := nodesettings.In(m.DataDir).Kept() // an earlier release has none
+	if m.Targets == nil && len(kept) > 0 {
+		pins = kept[0].Pins
+	}
+
+	if pin := nodesettings.FindPin(pins, kind, name); pin != nil {
+		return core.Errorf(core.CodeConflict, "%s pins the %s driver %s, so no other binary runs", pin.Place, kind, name).
+			WithHint("change the pin with `instar cluster configure DIR -driver FILE`")
+	}
+	return nil
 }
 
 // check returns an error if the data directory does not exist.
