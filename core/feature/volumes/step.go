@@ -117,7 +117,7 @@ func (s *step) endVolumeSnapshot(v *core.VolumeSnapshot, how core.VolumeState, w
 func (s *step) obsoleteReason(v *core.VolumeSnapshot) string {
 	restore, _ := state.VolumeRestores.Get(s.tx, s.service)
 	if restore.Member.Ensemble != "" && restore.Saved == v.Name && restore.State == core.VolumeFailed {
-		return restore.Failure
+		return "its restore has failed: " + restore.Failure
 	}
 
 	r, there := state.Rollouts.Get(s.tx, v.Rollout)

@@ -74,13 +74,18 @@ func (u commands) backupRestore(c *cli.Context, api *client.Client) error {
 		report.Note("%s (%s) goes from backup %s to node %s", t.Text(), table.Size(t.Bytes), plan.Backup, t.Node)
 		switch {
 		case t.IsManaged():
-			report.Plan(plan.Service, placeOf(&t.BackupPart))
+			report.Plan(t.Service, placeOf(&t.BackupPart))
 		case t.IfEmpty:
 			report.Note("%s gets the data of %s, unless it has files", t.Source, follow.Moment(t.Taken))
 		default:
 			report.Note("%s gets the data of %s. All services that use it restart, and its files are set aside",
 				t.Source, follow.Moment(t.Taken))
 		}
+	}
+	services, saved := []string{plan.Service}, savedMembers(&plan)
+	if len(saved) > 0 {
+		services = connect.Services(c.Context, api, plan.Service)
+		report.PlanMembers(plan.Service, services, saved)
 	}
 	if c.Bool("plan") {
 		return u.Show(c, plan, func() error { return nil })
@@ -91,14 +96,17 @@ func (u commands) backupRestore(c *cli.Context, api *client.Client) error {
 
 	how.From, how.Plan = plan.Backup, false
 	job, err := api.RestoreFromBackup(c.Context, connect.Write(c), service, how)
+	if err == nil && len(saved) > 0 {
+		err = u.awaitEnsemble(c, api, &job)
+	}
 	if err := u.followJob(c, api, job, err); err != nil {
 		return err
 	}
 
-	report.Services(plan.Service)
+	report.Services(services...)
 	for _, t := range plan.Transfers {
 		if t.IsManaged() {
-			report.Result(plan.Service, placeOf(&t.BackupPart))
+			report.Result(t.Service, placeOf(&t.BackupPart))
 		} else if !t.IfEmpty {
 			data, _ := report.Read(plan.Service)
 			report.Tasks(data, t.Taken)
