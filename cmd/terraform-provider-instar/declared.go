@@ -101,6 +101,11 @@ func (d *declaration) service(ctx context.Context, api *client.Client, configs t
 	if err := explain(sources, diags); err != nil {
 		return core.Set{}, nil, err
 	}
+	for i := range all.Services {
+		if e := all.Services[i].Spec.Ensemble; e != nil && e.Name == d.Name.ValueString() {
+			return core.Set{}, nil, fmt.Errorf("%q is an ensemble, and a resource has one service; use `instar apply`", e.Name)
+		}
+	}
 	at := slices.IndexFunc(all.Services, func(s core.Declared) bool { return s.Name == d.Name.ValueString() })
 	if at < 0 {
 		return core.Set{}, nil, fmt.Errorf("the files do not declare a service %q", d.Name.ValueString())

@@ -35,6 +35,8 @@ type Decision struct {
 	Wake time.Time
 	// Waiting says for users what the service waits for; empty: nothing.
 	Waiting string
+	// Turn is the part of Waiting that is about the other members of an ensemble.
+	Turn string
 }
 
 // Create asks for instances of a revision.

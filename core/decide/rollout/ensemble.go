@@ -38,8 +38,8 @@ func (p *planner) awaitsTurn() bool {
 		return false
 	}
 
-	p.out.RollCall = verdict.RollCall
-	p.wait("the turn of %s: %s", p.service.Name, verdict.Waits)
+	p.out.RollCall, p.out.Turn = verdict.RollCall, "its turn: "+verdict.Waits
+	p.wait("%s", p.out.Turn)
 	p.wakeAt(p.now.Add(awaitEvery))
 	return true
 }
@@ -78,14 +78,15 @@ func (p *planner) reconcileMember() {
 		return
 	}
 	if why := e.FreezeWaits(p.now); why != "" && !e.Self.Snapshot.IsZero() {
-		p.wait("the turn of its volume snapshot: %s", why)
+		p.out.Turn = "the turn of its volume snapshot: " + why
+		p.wait("%s", p.out.Turn)
 	}
 	if e.Self.Drained.IsZero() || len(p.v.Instances) == 0 {
 		return
 	}
 
 	if !e.Leaves {
-		p.wait("it stops after the other instances of node %s", e.Self.Node)
+		p.wait("the other instances of node %s, which stop first", e.Self.Node)
 		p.wakeAt(p.now.Add(awaitEvery))
 		return
 	}
@@ -129,7 +130,7 @@ func (p *planner) awaitsMembers(r *core.Rollout) bool {
 	if !p.now.Before(deadline) {
 		r.AbortAsked = fmt.Sprintf("%s after the bake, %s", limit, why)
 	}
-	p.wait("%s", why)
+	p.wait("its ensemble: %s", why)
 	p.wakeAt(deadline)
 	return true
 }

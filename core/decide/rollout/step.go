@@ -154,7 +154,7 @@ func (p *planner) verify(r *core.Rollout) (entered bool) {
 		return false
 	}
 	if why := p.unreadyMember(); why != "" {
-		p.wait("%s", why)
+		p.wait("its ensemble: %s", why)
 		return false
 	}
 	// Tasks and smoke checks may call the other services of an environment, from any node.

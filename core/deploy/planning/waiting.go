@@ -32,6 +32,15 @@ func Waiting(view *state.View, service string, now time.Time) string {
 	return d.Waiting
 }
 
+// AwaitedTurn returns why a member of an ensemble that must stop or freeze may not do so yet; empty: it need not wait.
+func AwaitedTurn(view *state.View, service string, now time.Time) string {
+	v, ok := View(view, service, view.Seq())
+	if !ok {
+		return ""
+	}
+	return rollout.Plan(v, now).Turn
+}
+
 // derivedLedger has the claims of all instances. A status asks for every service that waits for room.
 var derivedLedger = state.Derive(func(r state.Reader) *place.Ledger {
 	ledger := place.NewLedger()

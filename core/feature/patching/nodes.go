@@ -326,7 +326,7 @@ func remainingInstances(r *state.View, node string, now time.Time) string {
 	case left.Ending == left.Instances, left.Pinned != "" && drained.Drain != nil && drained.Drain.Interrupt:
 		return "instances of service " + left.Service + " are being stopped"
 	case state.EnsembleOf(r, left.Service) != nil:
-		return "service " + left.Service + " waits: " + cmp.Or(left.Waiting, "its turn")
+		return "service " + left.Service + " waits for " + cmp.Or(left.Waiting, "its turn")
 	case left.Waiting != "":
 		return "instances of service " + left.Service + " are being replaced on other nodes: " + left.Waiting
 	}

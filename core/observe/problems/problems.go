@@ -75,6 +75,9 @@ func (f *Finder) WaitsFor(v *state.View, svc *core.Service) string {
 	if svc.Unplaced != nil {
 		return "room for " + unplaced(svc.Unplaced)
 	}
+	if state.EnsembleOf(v, svc.Name) != nil {
+		return planning.AwaitedTurn(v, svc.Name, f.Now())
+	}
 	return ""
 }
 

@@ -60,9 +60,9 @@ func (l *log) Show(views []core.RolloutView, now time.Time) error {
 	return nil
 }
 
-// longWait returns what a rollout waits for if that is a task or a driver, if no instance can start for lack of
-// resources, or if all are healthy but it does not switch, for example because of a port in use. It returns it once,
-// and only after the wait has lasted for a while.
+// longWait returns what a rollout waits for if that is a task, a driver or its ensemble, if no instance can start for
+// lack of resources, or if all are healthy but it does not switch, for example because of a port in use. It returns it
+// once, and only after the wait has lasted for a while.
 func (l *log) longWait(v *core.RolloutView, now time.Time) string {
 	id, text := v.Rollout.ID(), v.Progress.Waiting
 	isCreating := v.Rollout.Phase < core.RolloutCanary && v.Progress.Created < v.Progress.Wanted
@@ -72,7 +72,7 @@ func (l *log) longWait(v *core.RolloutView, now time.Time) string {
 	case strings.Contains(text, "cannot end yet"), strings.Contains(text, "paused by its analysis"):
 		text = "its analysis: " + text
 	case strings.Contains(text, "instar rollout approve"): // also in a canary step
-	case strings.HasPrefix(text, "task "):
+	case strings.HasPrefix(text, "task "), strings.HasPrefix(text, "its turn"), strings.HasPrefix(text, "its ensemble"):
 	case isCreating && len(v.Progress.Troubles) > 0 && v.Rollout.Failure == nil:
 		t := v.Progress.Troubles[0]
 		text = t.Instance + " on " + t.Node + ": " + t.Message
