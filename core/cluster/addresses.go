@@ -97,6 +97,9 @@ func (c *Cluster) storeAddress(ctx context.Context, peer mesh.Peer, request addr
 	if err := checkAddress(request.Address); err != nil {
 		return struct{}{}, err
 	}
+	if err := c.checkAnswers(ctx, peer.Node, request.Address); err != nil {
+		return struct{}{}, err
+	}
 	return struct{}{}, c.updatePeer(ctx, peer, core.VerbClusterMove, "the node is reached there from now on",
 		func(tx *state.Tx, m *core.Member) error {
 			for name, other := range state.Members.All(tx) {
@@ -114,6 +117,23 @@ func (c *Cluster) storeAddress(ctx context.Context, peer mesh.Peer, request addr
 			}
 			return nil
 		})
+}
+
+// checkAnswers refuses an address at which this node does not reach another member. That member would never get the
+// record of its wrong address, and so would not report the right one after a correction.
+func (c *Cluster) checkAnswers(ctx context.Context, node, address string) error {
+	if node == c.cfg.Node {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	conn, err := c.cfg.Mesh.DialAddress(ctx, address, node, mesh.RPC)
+	if err != nil {
+		return core.Errorf(core.CodeConflict, "node %q does not reach node %q at %s: %v", c.cfg.Node, node, address, err)
+	}
+	_ = conn.Close() // only the handshake was needed
+	return nil
 }
 
 // discoverMembers looks for other members while this one has no leader, or while the store has an old address of it.
