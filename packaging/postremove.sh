@@ -9,7 +9,7 @@ if [ -z "$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then
 fi
 [ "$1" = purge ] || exit 0
 # The group stays, because files may belong to it.
-rm -f "$DPKG_ROOT/etc/instar/instard.env"
+for file in env hcl.trials hcl.undone hcl.edited; do rm -f "$DPKG_ROOT/etc/instar/instard.$file"; done
 rmdir "$DPKG_ROOT/etc/instar" 2>/dev/null || true
 state=$DPKG_ROOT/var/lib/instar
 kept=$state/removed

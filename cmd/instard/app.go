@@ -36,8 +36,11 @@ func newApp() *cli.App {
 		Description: "Instances and drivers keep running when instard stops or crashes. The next start with the same data\n" +
 			"directory continues with them. To stop them, use `instard teardown`.",
 		Version: version, HideVersion: true, HideHelpCommand: true, DisableSliceFlagSeparator: true,
-		Flags:  daemonFlags(),
-		Action: runDaemon,
+		Flags: daemonFlags(),
+		Action: func(c *cli.Context) error {
+			recoverTrial(c.String("config"))
+			return runDaemon(c)
+		},
 		Commands: []*cli.Command{
 			{
 				Name: "validate", Usage: "check a configuration",
@@ -61,7 +64,7 @@ func newApp() *cli.App {
 				},
 				Action: tearDown,
 			},
-			releaseCommand(),
+			tryCommand(), releaseCommand(),
 			{
 				Name: "lock", Usage: "accept driver binaries that did not come with instard, by their current SHA-256",
 				UsageText: "instard lock -data-dir DIR /usr/local/lib/instar/instar-compute-example",
