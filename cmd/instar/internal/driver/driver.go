@@ -31,6 +31,7 @@ func (u commands) driverCommand() *cli.Command {
 				Action: u.driverDocs,
 			},
 			u.driverNewCommand(), u.driverVerifyCommand(), u.driverInstallCommand(), u.driverRemoveCommand(),
+			driverFitsCommand(),
 		},
 	}
 }

@@ -67,6 +67,7 @@ type Script struct {
 type Shell struct {
 	dir          string // has the sockets of the connections
 	destinations []string
+	unlocks      []func()
 }
 
 // Open returns a Shell, which the caller must close.
@@ -87,6 +88,9 @@ func Open() (*Shell, error) {
 
 // Close ends the connections.
 func (s *Shell) Close() {
+	for _, unlock := range s.unlocks {
+		unlock()
+	}
 	for _, destination := range s.destinations {
 		_ = exec.Command("ssh", "-S", s.socket(destination), "-O", "exit", "--", destination).Run() // it may have ended
 	}
@@ -100,15 +104,19 @@ func (s *Shell) socket(destination string) string {
 	return filepath.Join(s.dir, fmt.Sprint(slices.Index(s.destinations, destination)))
 }
 
-// Run returns the standard output of a script, also if it fails. An error has the last lines of its standard error,
-// but never its output, which may be a token.
-func (s *Shell) Run(ctx context.Context, destination string, script Script) (string, error) {
+func (s *Shell) command(ctx context.Context, destination string, script Script) *exec.Cmd {
 	command := "sh -c"
 	for _, word := range append([]string{asRoot, prelude + script.Text}, script.Args...) {
 		command += " '" + strings.ReplaceAll(word, "'", `'"'"'`) + "'"
 	}
-	cmd := exec.CommandContext(ctx, "ssh", "-T", "-S", s.socket(destination), "-o", "ControlMaster=auto",
+	return exec.CommandContext(ctx, "ssh", "-T", "-S", s.socket(destination), "-o", "ControlMaster=auto",
 		"-o", "ControlPersist=300", "-o", "ConnectTimeout=30", "-o", "ServerAliveInterval=20", "--", destination, command)
+}
+
+// Run returns the standard output of a script, also if it fails. An error has the last lines of its standard error,
+// but never its output, which may be a token.
+func (s *Shell) Run(ctx context.Context, destination string, script Script) (string, error) {
+	cmd := s.command(ctx, destination, script)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = script.Input, &stdout, &stderr
 	cmd.WaitDelay = 5 * time.Second // the shared connection can hold the pipes

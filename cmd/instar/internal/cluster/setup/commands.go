@@ -1,4 +1,4 @@
-// Package setup has the commands that install and upgrade a cluster over ssh.
+// Package setup has the commands that install, upgrade and configure a cluster over ssh.
 //
 // They keep no state. Each run reads the facts of all machines, and a pure function computes what is missing. So the
 // same command continues a run that was interrupted. They call the cluster through the client on its machines.
@@ -39,6 +39,8 @@ func Commands(u *ui.UI) []*cli.Command {
 					Name:  "install-programs",
 					Usage: "install rsync, restic, keepalived, nftables and btrfs-progs where they are missing, with apt-get or dnf",
 				},
+				&cli.StringFlag{Name: "settings", Usage: "new machines get the settings and drivers of `DIR`; see configure"},
+				driverFlag(),
 			}, common...),
 			Action: action(u, (*session).up),
 		},
@@ -51,6 +53,7 @@ func Commands(u *ui.UI) []*cli.Command {
 				"Without machines, it uses those that instar cluster up has saved in the context.",
 			Flags: common, Action: action(u, (*session).upgrade),
 		},
+		configureCommand(u),
 	}
 }
 
@@ -60,11 +63,13 @@ type session struct {
 	c     *cli.Context
 	shell *remote.Shell
 	file  *packageFile // nil: none was given
+
+	binaries []binary // of drivers
 }
 
 func action(u *ui.UI, do func(*session, context.Context) error) cli.ActionFunc {
 	return func(c *cli.Context) error {
-		if c.NArg() == 0 {
+		if c.NArg() == 0 && !c.Bool("undo") {
 			return ui.Usage("expected %s", c.Command.ArgsUsage)
 		}
 		if c.Duration("timeout") <= 0 {

@@ -68,7 +68,7 @@ func parseConfig(text []byte) (config, error) {
 }
 
 const configTemplate = `# Configuration of instard, written by instar cluster up, which does not change it again.
-# /usr/share/doc/instar/docs/reference/configuration.md has all settings. After a change: systemctl restart instard
+# /usr/share/doc/instar/docs/reference/configuration.md has all settings. To change them: instar cluster configure
 
 data_dir = %q
 

@@ -5,6 +5,7 @@ config=/etc/instar/instard.hcl
 [ ! -e /run/instar-setup.lock ] || flock -w 600 /run/instar-setup.lock true
 
 echo "host $(uname -n)"
+echo "machine $(uname -m)"
 echo "connection $SSH_CONNECTION"
 echo "addresses $(ip -o address show scope global 2>/dev/null | tr -s '[:space:]' ' ')"
 echo "version $(instard version 2>/dev/null | cut -d ' ' -f 2)"

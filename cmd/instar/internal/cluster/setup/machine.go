@@ -31,6 +31,7 @@ echo "time $(date +%s)"`
 type machine struct {
 	destination string // for ssh
 	name        string // of its node
+	processor   string // as uname prints it
 	hasSystemd  bool
 	hasDocker   bool
 	clock       time.Duration // how far it is ahead of this machine's
@@ -109,7 +110,7 @@ func parseFacts(out string) map[string]string {
 func (m *machine) readSystem(facts map[string]string) error {
 	m.hasSystemd, m.hasDocker, m.isEdited = facts["systemd"] != "", facts["docker"] != "", facts["edited"] != ""
 	m.version, m.isRunning = facts["version"], facts["service"] == "active"
-	m.lacks = strings.Fields(facts["lacks"])
+	m.processor, m.lacks = facts["machine"], strings.Fields(facts["lacks"])
 	m.isIncomplete = slices.Contains([]string{"half-installed", "unpacked", "half-configured"}, facts["dpkg"])
 	if words := strings.Fields(facts["connection"]); len(words) == 4 {
 		ip, _ := netip.ParseAddr(words[2]) // without one, the plan asks for -network

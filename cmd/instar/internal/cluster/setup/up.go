@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -58,6 +59,10 @@ func (s *session) planUp(ctx context.Context) (*upPlan, error) {
 			return nil, err
 		}
 	}
+	settings, err := s.openSettings()
+	if err != nil {
+		return nil, err
+	}
 	machines, err := s.inspectAll(ctx, destinations)
 	if err != nil {
 		return nil, withHint(err, nothingChanged)
@@ -66,6 +71,13 @@ func (s *session) planUp(ctx context.Context) (*upPlan, error) {
 	plan, err := planner.plan(machines)
 	if err != nil {
 		return nil, withHint(err, nothingChanged)
+	}
+
+	if settings != nil {
+		plan.settings, settings.status = settings, planner.status
+		if err := settings.planSettings(ctx, plan); err != nil {
+			return nil, withHint(err, nothingChanged)
+		}
 	}
 	return plan, nil
 }
@@ -94,7 +106,12 @@ func (n *nodePlan) describe(step step) string {
 		return "install instar " + n.machine.offer.version
 	case stepPrograms:
 		return "install " + strings.Join(n.Lacks, ", ")
+	case stepValidate:
+		return "send the drivers of the directory, and validate its settings"
 	case stepConfigure:
+		if n.change != nil {
+			return "write " + configFile + ", and add the node to the directory"
+		}
 		return fmt.Sprintf("write %s, with the API on port %d", configFile, apiPort)
 	case stepCheck:
 		return "check the machine"
@@ -109,7 +126,7 @@ func (n *nodePlan) describe(step step) string {
 
 // form runs each step on all machines before the next one. So no daemon starts while a machine has a problem.
 func (s *session) form(ctx context.Context, plan *upPlan) (status *core.ClusterStatus, err error) {
-	for _, step := range []step{stepInstall, stepPrograms, stepConfigure, stepCheck, stepStart, stepInit, stepJoin} {
+	for _, step := range allSteps {
 		for _, n := range plan.Nodes {
 			if !slices.Contains(n.Steps, step) {
 				continue
@@ -133,8 +150,17 @@ func (s *session) form(ctx context.Context, plan *upPlan) (status *core.ClusterS
 // enableCommand is part of stepStart, so up does not print the advice of instard check to run it.
 const enableCommand = "systemctl enable instard.service"
 
-// configureScript replaces the file $1 atomically with the text $2.
-const configureScript = `mkdir -p "${1%/*}"; umask 027; printf %s "$2" >"$1.new"; sync "$1.new"; mv "$1.new" "$1"`
+// configureScript replaces the file $1 atomically with the $2 bytes on standard input.
+const configureScript = `mkdir -p "${1%/*}"; umask 027; cat >"$1.new"; [ "$(wc -c <"$1.new")" = "$2" ]
+sync "$1.new"; mv "$1.new" "$1"`
+
+func (s *session) writeConfig(ctx context.Context, m *machine, text []byte) error {
+	_, err := s.shell.Run(ctx, m.destination, remote.Script{
+		Title: "write " + configFile, Text: configureScript, Args: []string{configFile, fmt.Sprint(len(text))},
+		Input: bytes.NewReader(text),
+	})
+	return err
+}
 
 func (s *session) runStep(ctx context.Context, plan *upPlan, n *nodePlan, step step) error {
 	m, first := n.machine, plan.Nodes[0].machine
@@ -144,11 +170,13 @@ func (s *session) runStep(ctx context.Context, plan *upPlan, n *nodePlan, step s
 		return s.install(ctx, m)
 	case stepPrograms:
 		return s.installPrograms(ctx, m)
+	case stepValidate:
+		return plan.settings.validateNew(ctx, n.change)
 	case stepConfigure:
-		script = remote.Script{
-			Title: "write " + configFile, Text: configureScript,
-			Args: []string{configFile, renderConfig(m, plan.Cluster, n.Address)},
+		if n.change != nil {
+			return plan.settings.configureNew(ctx, n.change)
 		}
+		return s.writeConfig(ctx, m, []byte(renderConfig(m, plan.Cluster, n.Address)))
 	case stepCheck:
 		return s.checkHost(ctx, m)
 	case stepStart:

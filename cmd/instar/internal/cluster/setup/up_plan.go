@@ -23,6 +23,7 @@ type step string
 const (
 	stepInstall   step = "install"
 	stepPrograms  step = "programs"
+	stepValidate  step = "validate"
 	stepConfigure step = "configure"
 	stepCheck     step = "check"
 	stepStart     step = "start"
@@ -30,11 +31,15 @@ const (
 	stepJoin      step = "join"
 )
 
+var allSteps = []step{stepInstall, stepPrograms, stepValidate, stepConfigure, stepCheck, stepStart, stepInit, stepJoin}
+
 // upPlan is what up does. It is also the output for programs.
 type upPlan struct {
 	Cluster string     `json:"cluster"`
 	Nodes   []nodePlan `json:"nodes"` // the first one creates the cluster, or lets the others join
 	Context string     `json:"context,omitempty"`
+
+	settings *configurer // nil: no directory was given
 }
 
 type nodePlan struct {
@@ -46,6 +51,7 @@ type nodePlan struct {
 	Lacks   []string  `json:"lacks,omitempty"` // packages, before the steps
 
 	machine *machine
+	change  *nodeChange // nil: it does not get its configuration from a directory
 }
 
 // upPlanner computes the plan from facts.

@@ -24,8 +24,6 @@ type upgradeResult struct {
 	Nodes   []string `json:"nodes"`   // that did not run it before
 }
 
-const listMachines = "list the machines: instar cluster upgrade PACKAGE ops@n1 n2 n3"
-
 func (s *session) upgrade(ctx context.Context) (err error) {
 	s.file, err = readPackage(s.c.Args().First())
 	if err != nil {
@@ -87,7 +85,7 @@ func unlisted(status *core.ClusterStatus, machines []*machine) (names []string) 
 // findMembers inspects the machines of the command line, or else all members.
 func (s *session) findMembers(ctx context.Context) ([]*machine, *core.ClusterStatus, error) {
 	if s.c.NArg() == 1 {
-		return s.findSavedMembers(ctx)
+		return s.findSavedMembers(ctx, "list the machines: instar cluster upgrade PACKAGE ops@n1 n2 n3")
 	}
 	destinations, err := remote.Destinations(s.c.Args().Tail())
 	if err != nil {
@@ -101,13 +99,13 @@ func (s *session) findMembers(ctx context.Context) ([]*machine, *core.ClusterSta
 	return machines, status, err
 }
 
-func (s *session) findSavedMembers(ctx context.Context) ([]*machine, *core.ClusterStatus, error) {
+func (s *session) findSavedMembers(ctx context.Context, listMachines string) ([]*machine, *core.ClusterStatus, error) {
 	login, err := connect.ChosenLogin(s.c)
 	if err != nil {
 		return nil, nil, err
 	}
 	if len(login.SSH) == 0 {
-		return nil, nil, ui.Usage("no context of instar cluster up is in use").WithHint(listMachines)
+		return nil, nil, ui.Usage("no context of instar cluster up is in use").WithHint("%s", listMachines)
 	}
 	// A machine that was removed from the cluster need not answer.
 	machines, failures := s.inspectAll(ctx, slices.Sorted(maps.Values(login.SSH)))

@@ -30,12 +30,7 @@ func planUpgrade(status *core.ClusterStatus, machines []*machine) (pending []*ma
 	if err := errors.Join(refusals...); err != nil {
 		return nil, err
 	}
-	// A node that is down comes first: the last run may have failed there.
-	rank := func(m *machine) int {
-		member := memberOf(status, m.name)
-		return slices.Index([]bool{!m.isRunning, !member.Voter, !member.Leader, true}, true)
-	}
-	slices.SortStableFunc(pending, func(a, b *machine) int { return rank(a) - rank(b) })
+	slices.SortStableFunc(pending, func(a, b *machine) int { return restartRank(status, a) - restartRank(status, b) })
 	if len(pending) == 0 || !pending[0].isRunning {
 		return pending, nil
 	}
@@ -45,6 +40,13 @@ func planUpgrade(status *core.ClusterStatus, machines []*machine) (pending []*ma
 		}
 	}
 	return pending, nil
+}
+
+// restartRank orders workers, followers and the leader. A node that is down comes first: the last run may have failed
+// there.
+func restartRank(status *core.ClusterStatus, m *machine) int {
+	member := memberOf(status, m.name)
+	return slices.Index([]bool{!m.isRunning, !member.Voter, !member.Leader, true}, true)
 }
 
 func checkUpgradable(status *core.ClusterStatus, m *machine) error {

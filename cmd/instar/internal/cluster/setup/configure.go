@@ -1,0 +1,249 @@
+package setup
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/instarhq/instar/cmd/instar/internal/cluster/setup/settings"
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/english"
+)
+
+func configureCommand(u *ui.UI) *cli.Command {
+	return &cli.Command{
+		Name: "configure", Usage: "change the settings and drivers of one node after the other, over ssh",
+		ArgsUsage: "DIR [[USER@]MACHINE…]",
+		Description: "Example:\n  instar cluster configure -pull nodes\n" +
+			"  instar cluster configure nodes -driver instar-traffic-acme -reason \"new load balancer\"\n\n" +
+			"DIR has all.hcl, voters.hcl and NODE.hcl; later files override attributes. The command shows a plan, and " +
+			"validates it on\nall machines. If a node then fails, all return to their old settings. Instances and traffic " +
+			"keep running.\nWithout machines, it uses those that instar cluster up has saved in the context.",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "pull", Usage: "write the settings of the machines into DIR, without credentials"},
+			&cli.BoolFlag{Name: "plan", Usage: "only show and validate what would be done"},
+			driverFlag(),
+			&cli.BoolFlag{Name: "undo", Usage: "take the last change of the machines back; needs no DIR"},
+			&cli.BoolFlag{Name: "overwrite", Usage: "also replace settings that were edited on a machine"},
+			&cli.BoolFlag{Name: "force", Usage: "also remove a target that is in use, or pin a driver that refuses a service"},
+			&cli.DurationFlag{Name: "hold", Value: time.Minute, Usage: "how long a node must work before its change is kept"},
+			&cli.DurationFlag{
+				Name: "timeout", Value: 3 * time.Minute, Usage: "after this time, a machine undoes a change that was not kept",
+			},
+			ui.ReasonFlag(), ui.YesFlag(),
+		},
+		Action: action(u, (*session).configure),
+	}
+}
+
+// configurer is one run of configure.
+type configurer struct {
+	*session
+	dir    *settings.Directory // nil: -undo
+	listed []string            // the machines of the command line
+	nodes  []*nodeChange
+	status *core.ClusterStatus // nil: a standalone node
+	mask   settings.Mask
+	run    string // see trial.Change
+}
+
+// configureResult is the output for programs.
+type configureResult struct {
+	Nodes []nodeResult `json:"nodes"`           // that change
+	Files []string     `json:"files,omitempty"` // that are written in the directory
+}
+
+type nodeResult struct {
+	Node    string      `json:"node"`
+	SSH     string      `json:"ssh"`
+	Changes []core.Diff `json:"changes"`
+}
+
+func (s *session) configure(ctx context.Context) error {
+	r := &configurer{session: s}
+	if err := r.readArguments(); err != nil {
+		return err
+	}
+	if err := r.findNodes(ctx); err != nil {
+		return err
+	}
+	if s.c.Bool("pull") {
+		return r.pull()
+	}
+
+	pending, err := r.plan(ctx)
+	if err != nil {
+		return withHint(err, nothingChanged)
+	}
+	result := r.printPlan(pending)
+
+	defer r.removeUnusedBinaries(ctx, pending)
+	if err := r.validateAll(ctx, pending); err != nil {
+		return withHint(err, nothingChanged)
+	}
+	if s.c.Bool("plan") {
+		return s.Show(s.c, result, func() error { return nil })
+	}
+
+	if len(pending) > 0 {
+		if err := s.Confirm(s.c, "Restart instard with these settings, on one node after the other?"); err != nil {
+			return err
+		}
+		if err := r.changeAll(ctx, pending); err != nil {
+			return err
+		}
+	}
+	if r.dir == nil {
+		return s.Done(s.c, result, "the change is undone on %s. Revert it in your directory, too", nodeNames(pending))
+	}
+
+	if err := r.dir.Save(); err != nil {
+		return fmt.Errorf("the nodes are changed, but the directory lacks the digests of the drivers: %w", err)
+	}
+	return s.Done(s.c, result, "the settings of %s are in use on %s", r.dir.Path, nodeNames(r.nodes))
+}
+
+func (r *configurer) readArguments() (err error) {
+	c := r.c
+	modes := slices.DeleteFunc([]string{"pull", "undo", "driver"}, func(name string) bool { return !c.IsSet(name) })
+	if len(modes) > 1 {
+		return ui.Usage("-%s cannot be combined with -%s", modes[0], modes[1])
+	}
+	if c.Duration("hold") < 0 || c.Duration("hold") >= c.Duration("timeout") {
+		return ui.Usage("-hold %s must be between 0 and -timeout %s", c.Duration("hold"), c.Duration("timeout"))
+	}
+
+	r.listed = c.Args().Tail()
+	if c.Bool("undo") {
+		if info, err := os.Stat(c.Args().First()); err != nil || !info.IsDir() {
+			r.listed = c.Args().Slice()
+		}
+		return nil
+	}
+
+	r.dir, err = r.openDirectory(c.Args().First(), c.Bool("pull"))
+	return err
+}
+
+// openDirectory reads a directory, and pins the binaries of -driver in it.
+func (s *session) openDirectory(path string, mayBeEmpty bool) (*settings.Directory, error) {
+	dir, err := settings.Open(path)
+	if err != nil {
+		return nil, withHint(err, nothingChanged)
+	}
+	if dir.IsEmpty() && !mayBeEmpty {
+		return nil, ui.Usage("%s has no settings", path).
+			WithHint("this writes those of the machines there: instar cluster configure -pull %s", path)
+	}
+	return dir, s.readBinaries(dir)
+}
+
+func (r *configurer) pull() error {
+	var nodes []settings.Node
+	for _, n := range r.nodes {
+		nodes = append(nodes, n.Node)
+	}
+	credentials, err := r.dir.Pull(nodes, r.mask)
+	if err != nil {
+		return err
+	}
+
+	files, replaces := r.dir.Unsaved()
+	result := configureResult{Nodes: []nodeResult{}, Files: files}
+	for _, file := range files {
+		r.Say("  write %s\n", file)
+	}
+	for _, path := range credentials {
+		r.Say("    %s = on_machine, because it may be a credential\n", table.Clean(path))
+	}
+	r.printUnlisted()
+	if r.c.Bool("plan") {
+		return r.Show(r.c, result, func() error { return nil })
+	}
+
+	if replaces {
+		if err := r.Confirm(r.c, "Replace these files, with their comments?"); err != nil {
+			return err
+		}
+	}
+	if err := r.dir.Save(); err != nil {
+		return err
+	}
+	return r.Done(r.c, result, "%s has the settings of %s, without their comments", r.dir.Path, nodeNames(r.nodes))
+}
+
+func (r *configurer) printPlan(pending []*nodeChange) configureResult {
+	result := configureResult{Nodes: []nodeResult{}}
+	for i, n := range pending {
+		diffs := r.mask.Show(n.changes)
+		result.Nodes = append(result.Nodes, nodeResult{Node: n.Name, SSH: n.destination, Changes: diffs})
+
+		r.Say("%s   ssh %s\n", r.Style.Bold(n.Name), n.destination)
+		if n.restartReason != "" {
+			r.Say("  ~ restart instard: %s\n", n.restartReason)
+		}
+		if i > 0 && len(diffs) > 1 && slices.Equal(diffs, result.Nodes[i-1].Changes) {
+			r.Say("  ~ the same as %s\n", pending[i-1].Name)
+			continue
+		}
+		r.printDiffs(diffs)
+	}
+
+	if len(pending) == 0 {
+		r.Say("no node changes\n")
+	} else if r.status != nil && r.status.Tolerates == 0 {
+		r.Say("the cluster has no leader while a voter restarts. Instances and traffic keep running\n")
+	}
+	r.printUnlisted()
+
+	if r.dir != nil {
+		result.Files, _ = r.dir.Unsaved()
+	}
+	if len(result.Files) > 0 {
+		r.Say("afterwards, the digests of the drivers are written to %s\n", english.And(result.Files))
+	}
+	return result
+}
+
+// printDiffs shortens no value, because the last element of a list can give root on the machine.
+func (r *configurer) printDiffs(diffs []core.Diff) {
+	for _, d := range diffs {
+		mark, value := r.Style.Warn("~"), d.Old+" → "+d.New
+		switch {
+		case d.Old == "":
+			mark, value = r.Style.Good("+"), d.New
+		case d.New == "":
+			mark, value = r.Style.Bad("-"), d.Old
+		}
+		r.Say("  %s %s  %s\n", mark, table.Clean(d.Path), table.Clean(value))
+	}
+}
+
+func (r *configurer) printUnlisted() {
+	if others := r.unlisted(); len(others) > 0 {
+		r.Say("not listed, and so left out: %s\n", english.And(others))
+	}
+}
+
+// commandLine returns this command with a flag, for a hint.
+func (r *configurer) commandLine(flag string, machines ...string) string {
+	words := []string{"instar cluster configure"}
+	if flag != "" {
+		words = append(words, flag)
+	}
+	if r.dir != nil {
+		words = append(words, r.dir.Path)
+	}
+	return strings.Join(append(words, machines...), " ")
+}
+
+func nodeNames(nodes []*nodeChange) string {
+	return english.And(slices.Sorted(slices.Values(namesOf(machinesOf(nodes)))))
+}
