@@ -68,7 +68,7 @@ func TestConfiguringACluster(t *testing.T) {
 	l.run(`echo 'compute "acme" "local" {}' >>nodes/all.hcl`)
 	l.run(configure + "-driver instar-compute-acme_1 -reason 'a new driver'")
 	l.expectDriver(1, servers...)
-	l.run("instar node show n2 -settings", "ops", "a new driver")
+	first.expect("the change is recorded", "instar node show n2 -settings >said; grep ops said; grep 'a new driver' said")
 
 	// The upgrade begins while the service moves to the driver.
 	failOn(t, first.Write(first.patiently(), "/root/web.hcl", acmeService))
@@ -174,13 +174,14 @@ func TestConfiguringOneMachine(t *testing.T) {
 	l.write("nodes/voters.hcl", `compute "process" "local" { allowed_users = ["root"] }`)
 	operator := l.command("exec instar cluster configure -yes -hold 20m -timeout 30m nodes ops@n1")
 	failOn(t, operator.Start())
-	s.awaitScript("the trial", "grep allowed_users /etc/instar/instard.hcl; instar node show n1 -settings | grep allowed")
+	s.awaitScript("the trial", "grep allowed_users /etc/instar/instard.hcl; flock /etc/instar sync")
 	l.fails(configure+"nodes root@n1", "is at work, by ops")
 	failOn(t, operator.Process.Kill())
 	_ = operator.Wait() // it is killed
 	failOn(t, s.CutPower(s.patiently()))
 	s.boot(false)
-	s.awaitScript("the old settings", "sha256sum -c sum; instar node show n1 -settings | grep undone")
+	s.awaitScript("the old settings", "sha256sum -c sum; instar node show n1")
+	s.expect("that is recorded", "instar node show n1 -settings | grep undone")
 
 	l.run(configure+"nodes ops@n1 >said; cat said; ! grep hunter2 said", `allowed_users  ["root"]`)
 	s.expect("it has both settings", "grep hunter2 /etc/instar/instard.hcl; grep root /etc/instar/instard.hcl")
