@@ -12,7 +12,7 @@ if [ ! -d data/etcd/member/wal ] && members=$(member list); then
 fi
 
 # Peers call through a proxy, so their address is not in the certificate.
-exec etcd --name "$INSTAR_SERVICE" --data-dir data/etcd --logger zap --log-level warn --pre-vote --auto-compaction-retention 1h \
+exec etcd --name "$INSTAR_SERVICE" --data-dir data/etcd --logger zap --log-level warn --pre-vote --enable-v2 --snapshot-count 10000 \
   --initial-cluster etcd-1=https://etcd-1:2380,etcd-2=https://etcd-2:2380,etcd-3=https://etcd-3:2380 --initial-cluster-state $state \
   --listen-client-urls "https://$LISTEN:$INSTAR_PORT_CLIENT" --advertise-client-urls "$me:2379" \
   --listen-peer-urls "https://$LISTEN:$INSTAR_PORT_PEER" --initial-advertise-peer-urls "$me:2380" \

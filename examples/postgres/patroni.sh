@@ -5,7 +5,8 @@ login="{ username: postgres, sslmode: verify-ca, sslrootcert: $key, sslcert: $ke
 PATRONI_CONFIGURATION="
 scope: pg
 name: $INSTAR_SERVICE
-etcd3: { hosts: 'etcd-1,etcd-2,etcd-3', protocol: https, cacert: $key, cert: $key, key: $key }
+# Not etcd3: with that, Patroni 3.0.2 takes the lead back after a cut cable, which loses writes.
+etcd: { hosts: 'etcd-1,etcd-2,etcd-3', protocol: https, cacert: $key, cert: $key, key: $key }
 restapi: { listen: '$LISTEN:$INSTAR_PORT_API', connect_address: '$INSTAR_SERVICE:8008',
   certfile: $key, cafile: $key, verify_client: required }
 ctl: { certfile: $key }
