@@ -43,6 +43,7 @@ func (f *Feature) RemoveVolume(ctx context.Context, meta core.Meta, id string) (
 		}
 		vol.Removed = vol.Number
 		state.Volumes.Put(tx, id, vol)
+		(&step{tx: tx}).clearBackoff([]string{vol.Service}) // its instances may have failed for lack of the data
 		return nil
 	})
 	return core.Applied{Receipt: receipt}, err

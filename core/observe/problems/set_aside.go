@@ -23,7 +23,7 @@ func setAsideRisks(v *state.View) (out []core.Risk) {
 			bytes += c.Bytes
 		}
 		hint := fmt.Sprintf("to use it: `instar volume restore %[1]s %[2]s`; to free the space: "+
-			"`instar volume snapshot remove %[1]s %[2]s`", s.Service, s.Name)
+			"`instar volume snapshot remove %[1]s %[2]s`", state.DeclaredName(v, s.Service), s.Name)
 		out = append(out, about(id, serviceRisk(s.Service, core.ProblemDataSetAside, core.SeverityNotice, hint,
 			"service %s: node %s keeps %d MiB of its data of %s (%s)",
 			s.Service, s.Node, (bytes+1<<20-1)>>20, s.Taken.UTC().Format("2006-01-02 15:04:05 MST"), s.Reason)))
