@@ -32,6 +32,9 @@ func wantSameAfterExport(t rapid.TB, file, scratch string) (exported string) {
 	set := read(file)
 	for i := range set.Services {
 		d := &set.Services[i]
+		if e := d.Spec.Ensemble; e != nil && d.Name != e.Members()[0] {
+			continue // the export of each member declares the whole
+		}
 		configs := slices.DeleteFunc(slices.Clone(set.Configs), func(c core.Config) bool {
 			return !slices.ContainsFunc(d.Spec.Mounts, func(m core.Mount) bool { return m.Config == c.Name })
 		})

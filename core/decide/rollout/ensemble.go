@@ -33,6 +33,13 @@ func (p *planner) awaitsTurn() bool {
 
 	e := p.v.Ensemble.Ensemble
 	e.Self.Stopped = p.service.Count == 0 // a command may just have changed it
+	e.Asked = e.Self.Drained
+	for i := range p.v.Instances { // all other causes prepare a successor first
+		if created := p.v.Instances[i].Created; created.After(e.Asked) {
+			e.Asked = created
+		}
+	}
+
 	verdict := e.Spared(p.now)
 	if verdict.Waits == "" {
 		return false

@@ -65,6 +65,7 @@ type Ensemble struct {
 	Self      Member
 	Others    []Member
 	ProbeTime time.Duration // the most that all probes of a member take
+	Asked     time.Time     // when Self was last asked to stop; an earlier roll call was for another stop
 }
 
 // Verdict is the answer of the gate. The zero Verdict lets the member stop.
@@ -149,7 +150,8 @@ func (e *Ensemble) callRoll(members []Member, now time.Time) Verdict {
 	}
 
 	for _, m := range members {
-		if now.Sub(m.Called).Abs() > answersLast+e.ProbeTime {
+		isForOther := m.Called.Before(e.Asked) && !e.Asked.After(now)
+		if isForOther || now.Sub(m.Called).Abs() > answersLast+e.ProbeTime {
 			return Verdict{Waits: "the members must confirm that they are ready", RollCall: true}
 		}
 	}

@@ -423,3 +423,28 @@ service "worker" {
     }
   }
 }
+service "zoo" {
+  compute "process" {
+    command = ["zoo"]
+  }
+
+  port "api" {}
+
+  volume "data" {
+    path = "data"
+  }
+
+  ensemble {
+    size           = 3
+    allow_together = true
+
+    ready "command" {
+      command  = ["check", "${port.api}"]
+      interval = "5s"
+    }
+
+    primary "http" {
+      path = "/primary"
+    }
+  }
+}
