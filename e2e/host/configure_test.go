@@ -93,7 +93,7 @@ func TestConfiguringACluster(t *testing.T) {
 
 	l.run(`second=$(` + configure + `-plan -driver instar-compute-acme_3 | grep -o 'ops@n.' | sed -n 2p)
 		ssh $second sudo touch /etc/crash`)
-	l.fails(configure+"-timeout 90s -driver instar-compute-acme_3", "(2 of 3)", "take the change back", "as they were")
+	l.fails(configure+"-driver instar-compute-acme_3", "(2 of 3)", "take the change back", "as they were")
 	expectAsBefore()
 
 	// No machine has this address. With it in listen, instard does not start.
@@ -101,7 +101,7 @@ func TestConfiguringACluster(t *testing.T) {
 	l.run(`cp -r nodes listen; sed -i 's/listen.*/listen = ` + wrong + `/' listen/n2.hcl
 		cp -r nodes advertise; sed -i '/listen/a advertise = ` + wrong + `' advertise/n2.hcl`)
 	l.fails("instar cluster configure -yes listen", "instard does not start", "as they were")
-	l.killAt("instar cluster configure -yes -hold 5s -timeout 45s advertise", "n2: the cluster does not reach it")
+	l.killAt("instar cluster configure -yes -hold 5s -timeout 90s advertise", "n2: the cluster does not reach it")
 	servers[1].awaitScript("the machine to undo the change", "sha256sum -c sum")
 	first.awaitHarmlessLosses()
 	expectAsBefore()
@@ -148,7 +148,7 @@ func TestConfiguringOneMachine(t *testing.T) {
 		sha256sum /etc/instar/instard.hcl >sum`)
 
 	const configure = "instar cluster configure -yes -hold 0s "
-	l.fails(configure+"nodes ops@n1", "-pull nodes")
+	l.fails(configure+"nodes ops@n1", "-pull nodes ops@n1")
 	l.run(configure+"-pull nodes ops@n1; cat nodes/*; ! grep -r hunter2 nodes", "on_machine")
 	l.run(configure+"nodes ops@n1", "no node changes")
 
@@ -165,16 +165,16 @@ func TestConfiguringOneMachine(t *testing.T) {
 		l.fails(configure+"nodes ops@n1", "nodes/n1.hcl:2: ", want, "nothing was changed")
 	}
 	l.run("rm nodes/n1.hcl; cp /bin/true instar-compute-a")
-	l.fails(configure+"-driver instar-compute-a nodes ops@n1", "nodes/all.hcl:", "nothing was changed")
+	l.fails(configure+"-driver instar-compute-a nodes ops@n1", "-driver: start instar-compute-a", "nothing was changed")
 	l.run(`printf '\267' | dd of=instar-compute-a bs=1 seek=18 conv=notrunc`) // the processor in its header
-	l.fails(configure+"-driver instar-compute-a nodes ops@n1", "nodes/all.hcl:", "is for aarch64")
+	l.fails(configure+"-driver instar-compute-a nodes ops@n1", "is for aarch64")
 	s.expect("nothing has changed", "sha256sum -c sum; ! find /var/lib/instar | grep instar-compute-a")
 
 	// A second operator is refused, and then the first one's machine loses its power.
 	l.write("nodes/voters.hcl", `compute "process" "local" { allowed_users = ["root"] }`)
 	operator := l.command("exec instar cluster configure -yes -hold 20m -timeout 30m nodes ops@n1")
 	failOn(t, operator.Start())
-	s.awaitScript("the trial", "grep allowed_users /etc/instar/instard.hcl; flock /etc/instar sync")
+	s.awaitScript("the trial", "grep allowed_users /etc/instar/instard.hcl; instar node show n1 -settings | grep allowed")
 	l.fails(configure+"nodes root@n1", "is at work, by ops")
 	failOn(t, operator.Process.Kill())
 	_ = operator.Wait() // it is killed

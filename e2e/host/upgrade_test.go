@@ -44,6 +44,8 @@ func TestUpgradeOfACluster(t *testing.T) {
 		loads = append(loads, s.startWritersAt("/health"))
 	}
 
+	l.fails(`instar cluster configure -pull nodes; echo 'log { json = true }' >>nodes/all.hcl
+		instar cluster configure -yes nodes`, "first run: instar cluster upgrade", "nothing was changed")
 	l.fails("instar cluster upgrade -yes instard.deb", "instard does not start", "this build is broken", "OLD_PACKAGE")
 	changed := expectOneChanged(servers)
 	changed.expect("another attempt of dpkg fails, too", `if dpkg --configure instar; then exit 1; fi`)

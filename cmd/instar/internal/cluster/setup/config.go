@@ -23,6 +23,7 @@ type config struct {
 	dataDir, socket string
 	node, cluster   string // names; empty: the defaults
 	address         string // for other members; empty: it has no cluster block
+	advertise       string // empty: address is where it listens, and the cluster knows that as an IP
 	api             string // where the API listens; empty: only on the socket
 }
 
@@ -62,6 +63,7 @@ func parseConfig(text []byte) (config, error) {
 	c.api = cmp.Or(root.API, none).Listen
 	if root.Cluster != nil {
 		c.cluster = cmp.Or(root.Cluster.Name, root.Name)
+		c.advertise = root.Cluster.Advertise
 		c.address = cmp.Or(root.Cluster.Advertise, root.Cluster.Listen, fmt.Sprint("0.0.0.0:", clusterPort))
 	}
 	return c, nil

@@ -139,8 +139,12 @@ func (s *session) openDirectory(path string, mayBeEmpty bool) (*settings.Directo
 		return nil, withHint(err, nothingChanged)
 	}
 	if dir.IsEmpty() && !mayBeEmpty {
+		arguments := path
+		if !s.c.IsSet("settings") {
+			arguments = strings.Join(s.c.Args().Slice(), " ")
+		}
 		return nil, ui.Usage("%s has no settings", path).
-			WithHint("this writes those of the machines there: instar cluster configure -pull %s", path)
+			WithHint("this writes those of the machines there: instar cluster configure -pull %s", arguments)
 	}
 	return dir, s.readBinaries(dir)
 }
@@ -234,10 +238,7 @@ func (r *configurer) printUnlisted() {
 
 // commandLine returns this command with a flag, for a hint.
 func (r *configurer) commandLine(flag string, machines ...string) string {
-	words := []string{"instar cluster configure"}
-	if flag != "" {
-		words = append(words, flag)
-	}
+	words := []string{"instar cluster configure", flag}
 	if r.dir != nil {
 		words = append(words, r.dir.Path)
 	}

@@ -169,7 +169,9 @@ func (r *configurer) checkMember(ctx context.Context, n *nodeChange) error {
 		return err
 	}
 
-	if member := memberOf(status, n.Name); member != nil && member.Member.Address != n.config.address {
+	// The cluster refuses a wrong address, and may still reach the node at the old one.
+	member := memberOf(status, n.Name)
+	if member != nil && !slices.Contains([]string{"", member.Member.Address}, n.config.advertise) {
 		return fmt.Errorf("the cluster does not reach it at %s", n.config.address)
 	}
 	return checkReady(status, n.Name)

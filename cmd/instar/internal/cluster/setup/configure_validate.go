@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/instarhq/instar/cmd/instar/internal/cluster/setup/settings"
@@ -19,6 +21,9 @@ import (
 // validateScript prints the problems of the configuration on standard input.
 const validateScript = `dir=$(mktemp -d /run/instar-validate-XXXXXXXX); trap 'rm -rf "$dir"' EXIT; trap '' HUP PIPE
 cd /; cat >"$dir/instard.hcl"; instard try -check "$dir/instard.hcl"`
+
+// validatedLine matches a place in the file of validateScript.
+var validatedLine = regexp.MustCompile(`/run/instar-validate-\w+/instard\.hcl:(\d+)\S* `)
 
 func (r *configurer) validateAll(ctx context.Context, pending []*nodeChange) error {
 	var refused refusals
@@ -68,6 +73,11 @@ func (r *configurer) validate(ctx context.Context, n *nodeChange) error {
 // locate gives a problem its line in the directory, and removes credentials from it.
 func (r *configurer) locate(n *nodeChange, problem trial.Problem) error {
 	message := r.mask.Scrub(problem.Message, slices.Concat(n.Current, n.wanted))
+	if match := validatedLine.FindStringSubmatch(message); match != nil && problem.Line == 0 {
+		problem.Line, _ = strconv.Atoi(match[1]) // it has only digits
+		message = validatedLine.ReplaceAllString(message, "")
+	}
+
 	if place, known := n.origins[problem.Line]; known {
 		return place.Errorf("%s", message)
 	}

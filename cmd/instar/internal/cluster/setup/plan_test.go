@@ -190,7 +190,7 @@ func TestConfigIsReadAsByInstard(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want := config{loaded.DataDir, loaded.Socket, loaded.Node, loaded.Cluster, address, loaded.Listen}
+		want := config{loaded.DataDir, loaded.Socket, loaded.Node, loaded.Cluster, address, "", loaded.Listen}
 		got, err := parseConfig([]byte(text))
 		if err != nil || got != want || got.dataDir != packaged.dataDir || got.socket != packaged.socket {
 			t.Errorf("got %+v, %v; want %+v", got, err, want)

@@ -47,6 +47,7 @@ type Directory struct {
 	Path        string
 	read, texts map[string][]byte // by file: on the disk, and now
 	files       map[string]Settings
+	pinned      []string // the blocks that Pin has written, which the user cannot see yet
 }
 
 // Open reads a directory. One that does not exist is empty.
@@ -121,7 +122,13 @@ func (d *Directory) shared(n Node) Settings {
 
 // For returns the configuration of a node.
 func (d *Directory) For(n Node) (Settings, error) {
-	return resolve(d.shared(n).overlay(d.files[n.file()]), n)
+	all := d.shared(n).overlay(d.files[n.file()])
+	for i, s := range all {
+		if len(s.Blocks) > 0 && slices.Contains(d.pinned, s.Blocks[0]) {
+			all[i].Place = Place{File: "-driver"}
+		}
+	}
+	return resolve(all, n)
 }
 
 // resolve fills in the values that stay on the machine.

@@ -51,6 +51,7 @@ func (d *Directory) Pin(kind core.DriverKind, name string, digests []string) err
 		return nil
 	}
 
+	d.pinned = append(d.pinned, wanted.Blocks[0])
 	if len(found) == 0 {
 		return d.set(allFile, edit(d.texts[allFile], func(old string) string {
 			return fmt.Sprintf("%s\n%s {\n  sha256 = %s\n}\n", old, wanted.Blocks[0], value)

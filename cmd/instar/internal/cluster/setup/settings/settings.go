@@ -17,13 +17,13 @@ const (
 	removeName = "_remove"    // as an attribute: removes the block of an earlier file
 )
 
-// Place is a line of a file.
+// Place is a line of a file, or a flag with the line 0.
 type Place struct {
 	File string
 	Line int
 }
 
-func (p Place) String() string { return fmt.Sprintf("%s:%d", p.File, p.Line) }
+func (p Place) String() string { return strings.TrimSuffix(fmt.Sprintf("%s:%d", p.File, p.Line), ":0") }
 
 // Errorf returns an error that begins with the place.
 func (p Place) Errorf(format string, args ...any) error {

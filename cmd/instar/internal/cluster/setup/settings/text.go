@@ -165,7 +165,7 @@ type writer struct {
 func (w *writer) add(text string, origin Place) {
 	for line := range strings.SplitSeq(text, "\n") {
 		w.lines = append(w.lines, line)
-		if origin.Line > 0 {
+		if origin.File != "" {
 			w.origins[len(w.lines)] = origin
 		}
 	}
