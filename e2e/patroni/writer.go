@@ -65,6 +65,20 @@ func (s *Site) StartWriter(ctx context.Context) (*Writer, error) {
 	return w, nil
 }
 
+// Measure returns the cost of one event to a writer of its own.
+func (s *Site) Measure(ctx context.Context, event func(context.Context) error) (Cost, error) {
+	w, err := s.StartWriter(ctx)
+	if err != nil {
+		return Cost{}, err
+	}
+	defer w.Stop()
+
+	if err := event(ctx); err != nil {
+		return Cost{}, err
+	}
+	return w.Measure(ctx)
+}
+
 // Stop ends the writes.
 func (w *Writer) Stop() {
 	w.stop()

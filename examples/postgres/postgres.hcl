@@ -37,7 +37,11 @@ service "etcd" {
 
   ensemble {
     size = 3
-    ready "command" { command = ["sh", "-c", "${local.curl}:${port.client}/health"] }
+    ready "command" {
+      command  = ["sh", "-c", "${local.curl}:${port.client}/health"]
+      interval = "10s"
+      timeout  = "10s"
+    }
   }
 }
 
@@ -62,7 +66,11 @@ service "pg" {
 
   ensemble {
     size = 3
-    primary "command" { command = ["sh", "-c", "${local.api}/primary"] }
+    primary "command" {
+      command  = ["sh", "-c", "${local.api}/primary"]
+      interval = "10s"
+      timeout  = "10s"
+    }
     ready "command" {
       command  = ["sh", "-c", local.ready]
       interval = "10s"
@@ -82,7 +90,10 @@ service "db" {
   compute "process" { command = ["haproxy", "-db", "-f", "haproxy.cfg"] }
   port "sql" { called_at = 5432 }
   health "tcp" {}
-  rollout { bake = "5s" }
+  rollout {
+    bake          = "5s"
+    keep_previous = "0s"
+  }
   mount "config" {
     config = "haproxy"
     path   = "haproxy.cfg"

@@ -1,0 +1,88 @@
+package postgres
+
+import (
+	"fmt"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/e2e/patroni"
+	"github.com/instarhq/instar/e2e/soak"
+)
+
+func TestGuideInstallsWhatIsTested(t *testing.T) {
+	if got := guide(t, "Installing", "sh")[0]; got != patroni.Installation {
+		t.Errorf("the guide has\n%sbut the tests run\n%s", got, patroni.Installation)
+	}
+}
+
+func TestGuide(t *testing.T) {
+	soak.Only(t)
+	s := openSite(t, patroni.Options{})
+	s.must(s.Deploy(t.Context()))
+
+	s.step("operating", (*site).operate)
+	s.step("password", (*site).changePassword)
+	s.startWriter()
+	s.step("key", (*site).changeKey)
+	s.step("machine", (*site).replaceMachine)
+}
+
+func (s *site) operate() {
+	if out := s.shell(guide(s.T, "Operating", "sh")[0]); !strings.Contains(out, "Sync Standby") {
+		s.Error("patronictl lists no synchronous standby")
+	}
+	s.query("select similarity('a', 'b')")
+}
+
+func (s *site) changePassword() {
+	commands, old := guide(s.T, "Changing the password", "sh"), s.Password
+	s.Password = " `id` $(id)\n\\q ';-- 密码\\"
+	s.must(s.Write("password", s.Password))
+	s.shell(commands[0])
+	s.wantRefused(url.UserPassword("app", old), "sslmode=disable")
+
+	s.query("alter role app password 'as in a backup'")
+	s.shell(commands[1])
+	s.query("select 1")
+}
+
+func (s *site) changeKey() {
+	s.shell("cp -p key.pem old.pem\n" + guide(s.T, "Changing the key", "sh")[0])
+	s.roles()
+	s.wantNoLoss("the new key")
+
+	s.shell("mv old.pem other.pem")
+	s.askPorts(map[string]bool{})
+}
+
+// replaceMachine gives up the primary's machine. The next plug needs both new members.
+func (s *site) replaceMachine() {
+	primary := s.roles().Primary
+	dead := s.machineOf(primary)
+	names := []string{"n3", dead.Name, "pg-3", primary}
+	for i := range patroni.Size {
+		if etcd := fmt.Sprint("etcd-", i+1); s.machineOf(etcd) == dead {
+			names = append(names, "etcd-3", etcd)
+		}
+	}
+	s.must(dead.PowerOff(s.Context()))
+	s.wantNoLoss("the dead machine")
+
+	spare, err := s.Cluster.Add(s.Context())
+	s.must(err)
+	token, err := s.Contact().API.CreateJoinToken(s.Context(), client.Write{},
+		core.JoinTokenRequest{Role: core.RoleVoter, Uses: 1})
+	s.must(err)
+	s.must(spare.Join(s.Context(), token.Text))
+
+	s.shell(strings.NewReplacer(names...).Replace(guide(s.T, "Replacing a dead machine", "sh")[0]))
+	s.must(s.Cluster.AwaitVoters(s.Context(), patroni.Size))
+	next := s.machineOf(s.roles().Primary)
+	s.wantNoLoss("its replacement")
+
+	s.must(next.PowerOff(s.Context()))
+	s.wantNoLoss("the next plug")
+}

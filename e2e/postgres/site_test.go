@@ -1,0 +1,122 @@
+package postgres
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/instarhq/instar/e2e/harness"
+	"github.com/instarhq/instar/e2e/machine"
+	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/patroni"
+)
+
+// commandLimit is the time limit of what an operator types at once.
+const commandLimit = 12 * time.Minute
+
+// site is a patroni.Site whose errors end the test.
+type site struct {
+	*testing.T
+	*patroni.Site
+	writer *patroni.Writer
+}
+
+// openSite starts the machines, without the example.
+func openSite(t *testing.T, options patroni.Options) *site {
+	t.Helper()
+	need.Root(t)
+	need.Processor(t)
+
+	options.Bin = harness.Built.Bin
+	opened, err := patroni.Open(t.Context(), options)
+	t.Cleanup(func() { harness.FailOn(t, opened.Close()) })
+	harness.FailOn(t, err)
+	t.Cleanup(func() {
+		if t.Failed() {
+			node.SaveLogs(t, []byte(opened.Logs()))
+		}
+	})
+	return &site{T: t, Site: opened}
+}
+
+func (s *site) must(err error) {
+	s.Helper()
+	harness.FailOn(s.T, err)
+}
+
+// step runs a subtest on the same machines.
+func (s *site) step(name string, run func(*site)) {
+	s.Run(name, func(t *testing.T) { run(&site{T: t, Site: s.Site, writer: s.writer}) })
+}
+
+func (s *site) shell(script string) string {
+	s.Helper()
+	ctx, cancel := context.WithTimeout(s.Context(), commandLimit)
+	defer cancel()
+
+	out, err := s.Shell(ctx, script)
+	s.must(err)
+	s.Logf("$ %s\n%s", script, out)
+	return out
+}
+
+func (s *site) query(statement string) string {
+	s.Helper()
+	value, err := s.Query(s.Context(), statement)
+	s.must(err)
+	return value
+}
+
+func (s *site) startWriter() {
+	s.Helper()
+	writer, err := s.StartWriter(s.Context())
+	s.must(err)
+	s.Cleanup(writer.Stop)
+	s.writer = writer
+}
+
+// wantNoLoss waits until writes succeed, and compares the table with the writer's list.
+func (s *site) wantNoLoss(event string) {
+	s.Helper()
+	cost, err := s.writer.Measure(s.Context())
+	if err != nil {
+		s.Fatalf("%s: %v", event, err)
+	}
+	s.Logf("%s %s: %s", time.Now().Format(time.TimeOnly), event, cost)
+}
+
+func (s *site) roles() patroni.Roles {
+	s.Helper()
+	roles, err := s.AwaitRoles(s.Context())
+	s.must(err)
+	return roles
+}
+
+func (s *site) machineOf(member string) *machine.Machine {
+	s.Helper()
+	m, err := s.MachineOf(s.Context(), member)
+	s.must(err)
+	return m
+}
+
+// guide returns the blocks of a language in a section of the guide.
+func guide(t *testing.T, title, language string) (blocks []string) {
+	t.Helper()
+	page, err := os.ReadFile(filepath.Join(harness.Built.Repository, "docs/data/postgres.md"))
+	harness.FailOn(t, err)
+	_, section, _ := strings.Cut(strings.ReplaceAll(string(page), "\n   ", "\n"), "\n## "+title+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+
+	for _, match := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(section, -1) {
+		blocks = append(blocks, match[1])
+	}
+	if len(blocks) == 0 {
+		t.Fatalf("the guide has no block of %s under %q", language, title)
+	}
+	return blocks
+}
