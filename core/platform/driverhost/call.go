@@ -60,7 +60,7 @@ func call[D, R any](
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	result, err = do(limited, s.driver.(D))
-	return result, t.scrubError(t.explain(ctx, s, err, limit))
+	return result, t.scrubError(t.explain(ctx, s, addHint(s.desc.Workload, err), limit))
 }
 
 // run is like call, without a result.

@@ -3,6 +3,7 @@ package driverhost
 import (
 	"encoding/json"
 	"errors"
+	"strings"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/nodesettings"
@@ -23,6 +24,21 @@ func (t *target) scrub(text string) string {
 		text = scrubber.Replace(text)
 	}
 	return setting.ForTarget(text, setting.Target(t.key.kind, t.key.driver, t.key.name))
+}
+
+// addHint adds the hint to a refusal that names a list of the target. Not every driver writes one.
+func addHint(schema sdk.Schema, err error) error {
+	refusal, isTyped := errors.AsType[*sdk.Error](err)
+	if !isTyped || refusal.Code != sdk.CodeInvalidConfig || strings.Contains(refusal.Message, setting.Advice) {
+		return err
+	}
+
+	name, _, _ := strings.Cut(refusal.Attribute, "[")
+	attribute, _ := schema.Attribute(name)
+	if attribute.AllowedBy == "" || !strings.Contains(refusal.Message, attribute.AllowedBy) {
+		return err
+	}
+	return sdk.InvalidConfig(refusal.Attribute, "%s; %s", refusal.Message, setting.Allow(attribute.AllowedBy, "VALUE"))
 }
 
 // scrubError is scrub for the error of a call.

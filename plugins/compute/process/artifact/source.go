@@ -81,7 +81,7 @@ func copyLimited(ctx context.Context, w io.Writer, r io.Reader, total int64, lim
 		done += int64(n)
 		if done > limits.Bytes {
 			return refuse("the artifact is larger than the limit of %d bytes; %s", limits.Bytes,
-				setting.InTarget("artifact_max_bytes", 2*limits.Bytes))
+				setting.InTarget("artifact_max_bytes", max(2*limits.Bytes, 4<<30)))
 		}
 		if progress != nil {
 			progress(done, max(total, 0))

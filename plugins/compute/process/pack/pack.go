@@ -109,7 +109,7 @@ func (p *packer) addCounted(dir *os.Root, name string, entry fs.DirEntry) error 
 	}
 	if err == nil && p.done > p.MaxBytes {
 		err = refuse("%s is larger than the limit of %d bytes; %s", p.Path, p.MaxBytes,
-			setting.InTarget("artifact_max_bytes", 2*p.MaxBytes))
+			setting.InTarget("artifact_max_bytes", max(2*p.MaxBytes, 4<<30)))
 	}
 	return err
 }

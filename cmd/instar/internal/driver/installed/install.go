@@ -67,9 +67,6 @@ func (m Machine) Install(ctx context.Context, r Request) (Outcome, error) {
 	if err != nil {
 		return Outcome{}, err
 	}
-	if err := m.checkUnpinned(i.Kind, i.Name); err != nil {
-		return Outcome{}, err
-	}
 	i.Path, i.Digest, i.Size = filepath.Join(dir, i.fileName()), copied.digest, copied.size
 	i.Origin, i.At = source.origin, time.Now().UTC().Truncate(time.Second)
 	out, err := m.place(copied.path, i.Installation, r.Upgrade)
@@ -130,6 +127,9 @@ func (m Machine) describe(ctx context.Context, path string, r Request) (describe
 	d, protocol, err := ask(ctx, path, r.Source, func(ctx context.Context, driver sdk.Driver, d *sdk.Description) error {
 		if err := description.Validate(*d); err != nil {
 			return core.Errorf(core.CodeInvalid, "%s: %w", r.Source, err)
+		}
+		if err := m.checkUnpinned(core.DriverKind(d.Kind), d.Name); err != nil {
+			return err
 		}
 		if !r.Upgrade || r.Force {
 			return nil
