@@ -169,7 +169,7 @@ service "front" {
 
 	harness.FailOn(t, other.Close())
 	s.Must(commands[1]...)
-	harness.ScriptIn(t, s.disk, "echo newer >pg/rows; tar -xOf n1.tar >"+s.config)
+	harness.ScriptIn(t, s.disk, "echo newer >pg/rows; tar -xOf n1.tar --exclude drivers >"+s.config)
 	s.Restart()
 	t.Log(s.Must(commands[0]...))
 	s.want("cat pg/rows uploads/web "+s.Node.DataDir()+"/volumes/queue/data/1/log", "newer saved saved start start")
