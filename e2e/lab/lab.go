@@ -28,6 +28,8 @@ const (
 // table is the nftables table in the namespace of each host that drops the packets of a cut link.
 const table = "lab"
 
+const addTable = "add table inet " + table + "; add chain inet " + table + " in { type filter hook input priority 0; }"
+
 // serial distinguishes several labs in one process.
 var serial atomic.Int64
 
@@ -72,8 +74,7 @@ func (l *Lab) build(ctx context.Context) error {
 		}
 	}
 	for i := 1; i <= l.hosts; i++ {
-		rules := "add table inet " + table + "; add chain inet " + table + " in { type filter hook input priority 0; }"
-		if err := l.nft(ctx, i, rules); err != nil {
+		if err := l.nft(ctx, i, addTable); err != nil {
 			return err
 		}
 	}
@@ -101,6 +102,26 @@ func (l *Lab) RenewInterface(ctx context.Context, i int) error {
 	return nil
 }
 
+// Adopt makes another network namespace the host i. The host must have no processes yet.
+func (l *Lab) Adopt(ctx context.Context, i int, file string) error {
+	if err := ip(ctx, "-n", l.namespace(i), "link", "delete", "eth0"); err != nil {
+		return err
+	}
+	if err := unix.Unmount(l.file(i), unix.MNT_DETACH); err != nil {
+		return err
+	}
+	if err := unix.Mount(file, l.file(i), "", unix.MS_BIND, ""); err != nil {
+		return err
+	}
+
+	for _, args := range l.interfaceSteps(i) {
+		if err := ip(ctx, args...); err != nil {
+			return err
+		}
+	}
+	return l.nft(ctx, i, addTable)
+}
+
 func (l *Lab) all() []int {
 	out := []int{clients}
 	for i := 1; i <= l.hosts; i++ {
@@ -111,8 +132,8 @@ func (l *Lab) all() []int {
 
 func (l *Lab) namespace(i int) string { return l.prefix + strconv.Itoa(i) }
 
-// Namespace returns the file of the network namespace of host i.
-func (l *Lab) Namespace(i int) string { return "/run/netns/" + l.namespace(i) }
+// file returns the file of the network namespace of host i.
+func (l *Lab) file(i int) string { return "/run/netns/" + l.namespace(i) }
 
 // Address is the IP address of host i.
 func (l *Lab) Address(i int) string { return network + strconv.Itoa(i) }
@@ -124,7 +145,7 @@ func (l *Lab) Wrap(i int, command []string) []string {
 
 // Enter is Wrap with the mounts of this process. Wrap hides the control groups, which freezes and guards need.
 func (l *Lab) Enter(i int, command []string) []string {
-	return append([]string{"nsenter", "--net=" + l.Namespace(i)}, command...)
+	return append([]string{"nsenter", "--net=" + l.file(i)}, command...)
 }
 
 // WrapClient returns the command line that runs a command in the network of the clients.

@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -44,25 +43,14 @@ func (m *Machine) StartDocker(ctx context.Context) (err error) {
 		return err
 	}
 
-	cable := []string{"ip", "link", "set", "eth0", "netns", m.Engine.Namespace()}
-	if _, err := Execute(ctx, m.lab.Enter(m.Host, cable)...); err != nil {
+	if err := m.lab.Adopt(ctx, m.Host, m.Engine.Namespace()); err != nil {
 		return err
 	}
-	return m.shell(ctx, `ip address add $address dev eth0; ip link set eth0 up
-		ip link add nowhere up type bridge; ip route replace default dev nowhere`)
-}
-
-func (m *Machine) namespace() string {
-	if m.Engine != nil {
-		return m.Engine.Namespace()
-	}
-	return m.lab.Namespace(m.Host)
+	return m.shell(ctx, "ip link add nowhere up type bridge; ip route replace default dev nowhere")
 }
 
 // Wrap returns the command line that runs a command on the machine.
-func (m *Machine) Wrap(command ...string) []string {
-	return append([]string{"nsenter", "--net=" + m.namespace()}, command...)
-}
+func (m *Machine) Wrap(command ...string) []string { return m.lab.Enter(m.Host, command) }
 
 // shell runs a script on the machine, with its address in $address.
 func (m *Machine) shell(ctx context.Context, script string) error {
@@ -99,14 +87,14 @@ func (m *Machine) killAll(ctx context.Context) error {
 	}
 
 	return waittest.Poll(ctx, waittest.Limit, "the end of "+m.Name, func() error {
-		out, err := Execute(ctx, "ip", "netns", "pids", filepath.Base(m.namespace()))
-		// The main thread of this process may have entered the namespace.
-		pids := slices.DeleteFunc(strings.Fields(out), func(pid string) bool { return pid == strconv.Itoa(os.Getpid()) })
+		pids, err := m.lab.Processes(ctx, m.Host)
 		if err != nil || len(pids) == 0 {
 			return err
 		}
 
-		killTrees(strings.Join(pids, " "))
+		for _, pid := range pids {
+			killTrees(strconv.Itoa(pid))
+		}
 		return errors.New("processes are left")
 	})
 }

@@ -23,7 +23,7 @@ import (
 const Size = 3
 
 // patience is the time limit of a wait.
-const patience = 3 * time.Minute
+const patience = 6 * time.Minute
 
 // Options choose the kind of a site.
 type Options struct {

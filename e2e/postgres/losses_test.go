@@ -86,7 +86,7 @@ func (s *site) pullAllPlugs() {
 // cutCable separates the primary from the other machines. Its clients still reach it.
 func (s *site) cutCable() {
 	m := s.machineOf(s.roles().Primary)
-	before := s.query("select count(*) from orders")
+	timeline, before := s.timeline(), s.query("select count(*) from orders")
 	s.must(s.Lab.Isolate(s.Context(), m.Host))
 
 	other := s.URL(s.Machines[m.Host%patroni.Size])
@@ -101,6 +101,9 @@ func (s *site) cutCable() {
 	s.must(s.Lab.Heal(s.Context()))
 	s.roles()
 	s.wantNoLoss("the cable")
+	if s.timeline() == timeline {
+		s.Error("no other member has become the primary")
+	}
 }
 
 // release wants one handover, because the primary goes last.

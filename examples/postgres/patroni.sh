@@ -19,7 +19,7 @@ bootstrap: # only for the first start; later, use patronictl edit-config
 postgresql:
   listen: $LISTEN:$INSTAR_PORT_SQL
   connect_address: $INSTAR_SERVICE:5432
-  data_dir: $PWD/data/pg
+  data_dir: $(realpath -ms data/pg)
   basebackup: { checkpoint: fast }
   authentication: { superuser: $login, replication: $login }
   pg_hba: ['hostssl all,replication postgres all cert', host all postgres all reject, host all all all scram-sha-256]
