@@ -113,7 +113,7 @@ func Drained(view *state.View, node string, now time.Time) (core.DrainView, erro
 	}
 	for _, service := range planning.LeavingVolumes(view, node) {
 		left[service] = cmp.Or(left[service], &core.DrainLeft{Service: service})
-		waits[service] = planning.DescribeMove(view, service, m.Drain)
+		waits[service] = cmp.Or(planning.AwaitedTurn(view, service, now), planning.DescribeMove(view, service, m.Drain))
 	}
 	for _, service := range planning.LeavingCopies(view, node) {
 		left[service] = cmp.Or(left[service], &core.DrainLeft{Service: service})

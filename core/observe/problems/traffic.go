@@ -83,6 +83,9 @@ func requestRisks(v *state.View, reports []hosts.Report, now time.Time) (out []c
 		if svc.Count == 0 {
 			continue // it was stopped, so its routes must fail
 		}
+		if state.EnsembleOf(v, name) != nil {
+			continue // the other members keep calling it in each of its turns
+		}
 
 		var total, failed float64
 		for i := range reports {

@@ -105,6 +105,11 @@ func leftOfMove(ctx context.Context, api *client.Client, move *core.VolumeMove) 
 		return "", fmt.Errorf("the move has ended, and one from %s to %s has begun since", now.From, now.To)
 	}
 	*move = now
+	if now.State == core.VolumeReady {
+		if view, err := api.Service(ctx, now.Service, 0); err == nil && view.Membership != nil && view.Waiting != "" {
+			return now.Service + " waits for " + table.Clean(view.Waiting), nil
+		}
+	}
 	switch {
 	case now.State == core.VolumeFailed:
 		return "", fmt.Errorf("the volumes of %s stay on node %s: %s", now.Service, now.From, now.Failure)
