@@ -1,0 +1,163 @@
+package drills
+
+import (
+	"fmt"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/instarhq/instar/e2e/harness"
+	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/patroni"
+	"github.com/instarhq/instar/e2e/soak"
+	"github.com/instarhq/instar/sdk/kit/waittest"
+)
+
+// countsInvoices adds a task for drills to the example's proxy.
+const countsInvoices = `sed -i '/task "account"/i task "invoices" {\
+when = "drill"\
+command = ["sh", "-c", "psql -d app -Atc \\"select count(*) from invoices\\" | grep -x 1000"]\
+}' postgres.hcl`
+
+// patroniSite runs examples/postgres. Its judge is psql.
+type patroniSite struct {
+	*patroni.Site
+	host int // the index of the machine that psql uses
+}
+
+func (s *patroniSite) shell(t *testing.T, script string) string {
+	t.Helper()
+	out, err := s.Shell(t.Context(), script)
+	harness.FailOn(t, err)
+	t.Logf("%s\n%s", script, out)
+	return out
+}
+
+// psql runs a statement as soon as the proxy has found the primary.
+func (s *patroniSite) psql(t *testing.T, statement string) (answer string) {
+	t.Helper()
+	m := s.Machines[s.host]
+	run := func(statement string) error {
+		words := m.Wrap("timeout", "120", "psql", "-XAtq", s.URL(m).String(), "-c", statement)
+		out, err := exec.CommandContext(t.Context(), words[0], words[1:]...).CombinedOutput()
+		answer = strings.TrimSpace(string(out))
+		return err
+	}
+
+	waittest.Until(t, "the database answers", func() bool { return run("select 1") == nil })
+	if err := run(statement); err != nil {
+		t.Fatalf("%s: %v: %s", statement, err, answer)
+	}
+	return answer
+}
+
+// wantInvoices also writes, which needs a synchronous standby.
+func (s *patroniSite) wantInvoices(t *testing.T) {
+	t.Helper()
+	if got := s.psql(t, "update invoices set n = n; select count(*), sum(n) from invoices"); got != "1000|500500" {
+		t.Errorf("the invoices are %s, want those of the backup", got)
+	}
+}
+
+// The backup is made under writes, so each member of etcd and PostgreSQL has another instant.
+func TestPostgresEnsembleComesBack(t *testing.T) {
+	soak.Only(t)
+	need.Root(t)
+	need.Program(t, "patroni")
+	need.Processor(t)
+	repository, password := harness.ResticPlace(t)
+	opened, err := patroni.Open(t.Context(), patroni.Options{Bin: harness.Built.Bin})
+	t.Cleanup(func() { harness.FailOn(t, opened.Close()) })
+	harness.FailOn(t, err)
+	s := &patroniSite{Site: opened}
+	step := func(name string, do func(*testing.T)) {
+		t.Run(name, func(t *testing.T) {
+			t.Cleanup(func() {
+				if t.Failed() {
+					node.SaveLogs(t, []byte(s.Logs()))
+				}
+			})
+			do(t)
+		})
+	}
+
+	s.shell(t, countsInvoices)
+	harness.FailOn(t, s.Deploy(t.Context()))
+	s.psql(t, "create table invoices as select generate_series(1, 1000) n")
+	writer, err := s.StartWriter(t.Context())
+	harness.FailOn(t, err)
+	s.shell(t, fmt.Sprintf("instar backup init %s -password-file %s; instar backup create", repository, password))
+	writer.Stop()
+
+	step("deleted rows return", func(t *testing.T) {
+		// etcd then remembers another primary, a later timeline, and a position far ahead of the backup.
+		s.psql(t, "delete from invoices; create table filler as select generate_series(1, 400000)")
+		roles, err := s.AwaitRoles(t.Context())
+		harness.FailOn(t, err)
+		s.shell(t, "instar service restart -wait "+roles.Primary+"; instar wait pg")
+
+		s.shell(t, "instar backup restore pg -yes -timeout 3m; instar status pg")
+		s.wantInvoices(t)
+		_, err = s.AwaitRoles(t.Context())
+		harness.FailOn(t, err)
+		s.wantInvoices(t)
+	})
+
+	step("a drill", func(t *testing.T) {
+		if out := s.shell(t, "instar backup drill pg db -timeout 5m"); !strings.Contains(out, "passed: db") {
+			t.Error("the task has not counted the invoices")
+		}
+	})
+
+	step("a lost site serves on one node", func(t *testing.T) {
+		for _, m := range s.Machines[:patroni.Size] {
+			harness.FailOn(t, m.PowerOff(t.Context()))
+		}
+		_, err := s.Cluster.Add(t.Context())
+		harness.FailOn(t, err)
+		s.host = patroni.Size
+
+		s.shell(t, fmt.Sprintf("instar backup restore -all -yes -timeout 4m -repository %s -password-file %s",
+			repository, password))
+		s.wantInvoices(t)
+		out := strings.Join(strings.Fields(s.shell(t, "instar status pg; ! instar cluster check")), " ")
+		for _, want := range []string{"3 of 3 ready", "on one node, n4", "pg-2 and pg-3, and have no majority"} {
+			if !strings.Contains(out, want) {
+				t.Errorf("the output lacks %q", want)
+			}
+		}
+	})
+}
+
+// A healthy member may not have opened its data. The probe of this one fails on damaged data, but only in a drill.
+const probedEnsemble = `service "kv" {
+  compute "process" { command = ["sleep", "360%d"] }
+  volume "data" { path = "data" }
+  rollout {
+    bake              = "0s"
+    progress_deadline = "45s"
+  }
+  ensemble {
+    size           = 2
+    allow_together = true
+    ready "command" {
+      command = ["sh", "-c", "test ! -e data/damaged -o -z \"$INSTAR_DRILL\""]
+      timeout = "20s"
+    }
+  }
+}`
+
+func TestDrillNeedsReadyMembers(t *testing.T) {
+	soak.Only(t)
+	s := newSite(t, processTarget)
+	s.ApplyDeclarations(fmt.Sprintf(probedEnsemble, 1))
+	s.backUp()
+	s.expect(0, "apply -rehearse "+harness.Declare(t, fmt.Sprintf(probedEnsemble, 2)), "change works", "a rollback works")
+
+	volume, err := s.Node.API.Volume(t.Context(), "kv-2", "data")
+	harness.FailOn(t, err)
+	harness.ScriptIn(t, volume.Directory, "touch damaged")
+	s.Must("backup", "create")
+	s.expect(1, "backup drill kv", "kv-2 is not ready")
+}
