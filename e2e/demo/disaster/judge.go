@@ -30,6 +30,8 @@ type result struct {
 	failures  []error
 	outage    time.Duration
 	lost      map[store][]time.Time // when the lost writes were confirmed, in order
+
+	onlyOrders bool // its customers upload nothing
 }
 
 // ledger attributes each request and each loss to one event.
@@ -117,9 +119,13 @@ func formatLoss(lost []time.Time) string {
 func formatTable(results []result) string {
 	rows := [][]string{{"event", "failed requests", "no service", "orders lost", "uploads lost", "predicted"}}
 	for _, r := range results {
+		lostUploads := formatLoss(r.lost[uploads])
+		if r.onlyOrders {
+			lostUploads = "-"
+		}
 		rows = append(rows, []string{
 			r.event, fmt.Sprintf("%d of %d", len(r.failures), r.requests), fmt.Sprintf("%.1f s", r.outage.Seconds()),
-			formatLoss(r.lost[database]), formatLoss(r.lost[uploads]), cmp.Or(r.predicted.text, "-"),
+			formatLoss(r.lost[database]), lostUploads, cmp.Or(r.predicted.text, "-"),
 		})
 	}
 

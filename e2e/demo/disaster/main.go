@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 )
@@ -43,6 +44,13 @@ func run(ctx context.Context, bin, out string) (err error) {
 		return err
 	}
 
+	d.title("for comparison, PostgreSQL as an ensemble loses the machine of its primary")
+	ensemble, err := d.losePrimary(ctx)
+	if err != nil {
+		return err
+	}
+	fmt.Print("\n", formatTable([]result{ensemble}))
+
 	d.title("three machines with Docker become a cluster")
 	defer func() { err = errors.Join(err, d.close()) }()
 	if err := d.open(ctx); err != nil {
@@ -54,6 +62,8 @@ func run(ctx context.Context, bin, out string) (err error) {
 		_ = d.instar(ctx, "status") // it fails for the problems that it prints
 	}
 
+	copies := slices.IndexFunc(d.results, func(r result) bool { return r.event == dataEvent })
+	d.results = slices.Insert(d.results, copies+1, ensemble)
 	table := formatTable(d.results)
 	fmt.Print("\n", table)
 	for _, r := range d.results {

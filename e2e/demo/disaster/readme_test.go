@@ -44,7 +44,7 @@ func TestREADMEShowsWhatIsRun(t *testing.T) {
 		t.Error("the demo's compose.instar.hcl does not begin with that of the README")
 	}
 
-	for _, e := range events {
+	for _, e := range append([]event{{name: ensembleEvent}}, events...) {
 		if !strings.Contains(readme, "\n| "+e.name+" ") {
 			t.Errorf("the README's table lacks the event %q", e.name)
 		}

@@ -40,10 +40,12 @@ type event struct {
 	play func(*day, context.Context) (prediction, error)
 }
 
+const dataEvent = "power cut: the data's machine"
+
 var events = []event{
 	{"a rehearsed release", (*day).releaseRehearsed},
 	{"power cut: the address's machine", (*day).loseAddress},
-	{"power cut: the data's machine", (*day).loseDatabase},
+	{dataEvent, (*day).loseDatabase},
 	{"a release while that is dead", (*day).releaseDegraded},
 	{"a backup and its drill", (*day).drill},
 	{"the site is lost, and restored", (*day).loseSite},
