@@ -38,7 +38,10 @@ const acmeService = `service "web" {
     healthy_for = "1s"
   }
   route "web" { listen = ":8080" }
-  rollout { bake = "0s" }
+  rollout {
+    bake          = "0s"
+    keep_previous = "0s"
+  }
 }
 `
 

@@ -191,6 +191,9 @@ func TestConfigIsReadAsByInstard(t *testing.T) {
 			t.Fatal(err)
 		}
 		want := config{loaded.DataDir, loaded.Socket, loaded.Node, loaded.Cluster, address, "", loaded.Listen}
+		if loaded.Member != nil {
+			want.advertise = loaded.Member.Advertise
+		}
 		got, err := parseConfig([]byte(text))
 		if err != nil || got != want || got.dataDir != packaged.dataDir || got.socket != packaged.socket {
 			t.Errorf("got %+v, %v; want %+v", got, err, want)
