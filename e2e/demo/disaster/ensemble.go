@@ -20,7 +20,9 @@ func (d *day) losePrimary(ctx context.Context) (r result, err error) {
 	if err != nil {
 		return r, err
 	}
-	defer func() { err = errors.Join(err, os.WriteFile(filepath.Join(d.out, "ensemble.log"), []byte(s.Logs()), 0o644)) }()
+	defer func() {
+		err = errors.Join(err, os.WriteFile(filepath.Join(d.out, "ensemble.log"), []byte(s.Logs()), 0o644))
+	}()
 
 	fmt.Print("\n", patroni.Installation)
 	if err := s.Deploy(ctx); err != nil {
