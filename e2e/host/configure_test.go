@@ -157,7 +157,7 @@ func TestConfiguringOneMachine(t *testing.T) {
 
 	for mistake, want := range map[string]string{
 		`traffic "proxy" "local" { trusted_proxies = ["10.0.0.0/33"] }`:         "/33",
-		`compute "process" "local" { alowed_users = [] }`:                       "alowed_users",
+		`compute "process" "local" { allowed_user = [] }`:                       "allowed_user",
 		`compute "none" "local" {}`:                                             "no driver",
 		`log { level = "loud" }`:                                                "not a log level",
 		`cluster { listen = ":4748" }`:                                          "instar cluster up",

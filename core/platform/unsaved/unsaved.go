@@ -119,7 +119,7 @@ func ofProcess(s *core.Spec, w *workload, config func(core.Mount) []byte) []Need
 	for _, t := range s.Tasks {
 		commands = append(commands, t.Command)
 	}
-	for _, check := range s.Health {
+	for _, check := range slices.Concat(s.Health, s.Ensemble.Probes()) {
 		commands = append(commands, check.Command)
 	}
 	for _, command := range commands {
