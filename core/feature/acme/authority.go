@@ -17,6 +17,7 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/nodesettings"
 	"github.com/instarhq/instar/sdk/textfile"
 )
 
@@ -134,7 +135,15 @@ func (a *Authority) describeError(err error) string {
 	if errors.As(err, &request) {
 		return fmt.Sprintf("%s cannot be reached: %s", a.displayName(), request.Err)
 	}
-	return err.Error()
+	return strings.ReplaceAll(err.Error(), a.Directory, a.publicURL())
+}
+
+// publicURL returns the directory as the state and the logs get it.
+func (a *Authority) publicURL() string { return nodesettings.WithoutPassword(a.Directory) }
+
+// hasIssued reports whether a certificate is from this authority. Earlier releases have stored its whole URL.
+func (a *Authority) hasIssued(known *core.HostCertificate) bool {
+	return nodesettings.WithoutPassword(known.Authority) == a.publicURL()
 }
 
 // displayName returns the host of the directory URL, by which users know the authority.

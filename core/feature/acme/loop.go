@@ -129,7 +129,7 @@ func (c *controller) findOrderTime(r state.Reader, known *core.HostCertificate) 
 	switch {
 	case known.Value == 0, !there, c.Sealer.Lost(&value):
 		at = time.Time{}
-	case c.Authority.Directory != "" && known.Authority != c.Authority.Directory:
+	case c.Authority.Directory != "" && !c.Authority.hasIssued(known):
 		// for example after a change from a staging environment
 		at = time.Time{}
 	}

@@ -55,7 +55,7 @@ func (c *controller) orderCertificate(ctx context.Context, host, email string) {
 	var notBefore time.Time // from the authority's Retry-After
 	limited, cancel := context.WithTimeout(withRetryAfter(ctx, &notBefore), orderTimeout)
 	defer cancel()
-	c.log.Info("ordering a certificate", "host", host, "authority", c.Authority.Directory)
+	c.log.Info("ordering a certificate", "host", host, "authority", c.Authority.publicURL())
 	got, err := c.obtainCertificate(limited, host, email)
 	if isUnknownAccount(err) { // for example because the authority has lost its data
 		if err = c.destroyAccount(limited, email); err == nil {
@@ -68,7 +68,7 @@ func (c *controller) orderCertificate(ctx context.Context, host, email string) {
 	if err == nil || ctx.Err() != nil { // if ctx has ended, the next leader orders the certificate
 		return
 	}
-	c.log.Warn("a certificate cannot be obtained", "host", host, "error", err)
+	c.log.Warn("a certificate cannot be obtained", "host", host, "error", c.Authority.describeError(err))
 	if err := c.recordFailure(ctx, host, err, notBefore); err != nil {
 		c.log.Warn("the failure of an order cannot be stored", "host", host, "error", err)
 	}
@@ -193,7 +193,7 @@ func (c *controller) openCurrentLeaf(ctx context.Context, host string) *x509.Cer
 	view := c.State.View()
 	known, _ := state.Certificates.Get(view, host)
 	value, there := state.SecretValues.Get(view, core.SecretValueID(core.CertificateSecret(host), known.Value))
-	if !there || known.Authority != c.Authority.Directory {
+	if !there || !c.Authority.hasIssued(&known) {
 		return nil
 	}
 	data, err := c.Sealer.Open(ctx, &value)
@@ -226,7 +226,7 @@ func (c *controller) storeCertificate(ctx context.Context, host string, got *iss
 		state.SecretValues.Put(tx, core.SecretValueID(secret, value.Number), value)
 		c.destroyValues(tx, secret, value.Number)
 		state.Certificates.Put(tx, host, core.HostCertificate{
-			Format: core.Format, Host: host, Authority: c.Authority.Directory, Value: value.Number,
+			Format: core.Format, Host: host, Authority: c.Authority.publicURL(), Value: value.Number,
 			Issuer: cmp.Or(got.leaf.Issuer.CommonName, got.leaf.Issuer.String()),
 			Serial: hex.EncodeToString(got.leaf.SerialNumber.Bytes()),
 			From:   got.leaf.NotBefore.UTC(), Until: got.leaf.NotAfter.UTC(), Renew: got.renew.UTC().Round(0),

@@ -9,6 +9,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"math/big"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -125,5 +126,33 @@ func TestBackdatedCertificate(t *testing.T) {
 	}
 	if want := now.Add(4 * time.Hour); !got.renew.Equal(want) {
 		t.Errorf("it is renewed at %s, want %s", got.renew, want)
+	}
+}
+
+func TestPasswordOfTheAuthorityIsNotStored(t *testing.T) {
+	const directory = "https://ops:hunter2@127.0.0.1:1/directory?token=hunter2"
+	var log bytes.Buffer
+	st, logger := newState(t), hclog.New(&hclog.LoggerOptions{Output: &log})
+	sealer, err := secrets.New(secrets.Config{Node: "n1", DataDir: t.TempDir(), State: st, Now: time.Now, Logger: logger})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := newController(&Feature{
+		State: st, Sealer: sealer, Authority: Authority{Directory: directory, Root: filepath.Join(t.TempDir(), "none")},
+		Now: time.Now, Logger: logger,
+	})
+
+	got := &issued{leaf: &x509.Certificate{SerialNumber: big.NewInt(1)}, pem: []byte("a chain"), renew: time.Now()}
+	if err := c.storeCertificate(t.Context(), "shop.example", got); err != nil {
+		t.Fatal(err)
+	}
+	c.orderCertificate(t.Context(), "shop.example", "ops@example.com")
+
+	known, _ := state.Certificates.Get(st.View(), "shop.example")
+	if public := fmt.Sprint(known, log.String()); known.Failure == "" || strings.Contains(public, "hunter2") {
+		t.Errorf("want a failure without the password: %s", public)
+	}
+	if !c.Authority.hasIssued(&known) || !c.Authority.hasIssued(&core.HostCertificate{Authority: directory}) {
+		t.Error("a certificate of this or an earlier release would be ordered again")
 	}
 }
