@@ -67,14 +67,16 @@ func (t *target) rememberAttributes(s *session) {
 }
 
 // digestSettings returns a short digest of a configuration. It leaves out credentials, which could be guessed with it,
-// and attributes with their default, which depends on the version of the driver.
+// and attributes with their default, which depends on the version of the driver. A value that may be either a
+// credential or the name of a backend adds one byte: that tells nearly all backends apart, and confirms no guess.
 func digestSettings(driver core.Driver, config json.RawMessage) string {
 	values := nodesettings.OfTarget(driver.Kind, driver.Name, config)
 
 	set := map[string][]string{}
 	for _, a := range driver.Target {
 		if value, has := values[a.Name]; has && !a.Sensitive && !description.HasDefault(&a, value.JSON) {
-			set[a.Name] = append(value.Locations(), value.Show([]core.Driver{driver}))
+			doubtful := fmt.Sprintf("%.1x", sha256.Sum256([]byte(value.Doubtful())))
+			set[a.Name] = append(value.Locations(), value.Show([]core.Driver{driver}), doubtful)
 		}
 	}
 

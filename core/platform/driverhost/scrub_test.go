@@ -10,10 +10,13 @@ import (
 )
 
 func TestDigestOfSettingsDoesNotDependOnCredentials(t *testing.T) {
-	driver := core.Driver{Target: []core.Attribute{{Name: "url"}, {Name: "env"}}}
-	const config = `{"url":"https://u:PASSWORD@MACHINE/?tenant=TENANT","env":{"A":"PASSWORD","AWS_REGION":"PLACE"}}`
+	driver := core.Driver{Target: []core.Attribute{{Name: "url"}, {Name: "env"}, {Name: "command"}}}
+	const config = `{"url":"https://u:PASSWORD@MACHINE/production-SITE?tenant=TENANT\u0026token=PASSWORD",
+		"env":{"A":"PASSWORD","AWS_REGION":"PLACE"},"command":["lb","ARGUMENT"]}`
 
-	for part, counts := range map[string]bool{"PASSWORD": false, "MACHINE": true, "TENANT": true, "PLACE": true} {
+	for part, counts := range map[string]bool{
+		"PASSWORD": false, "MACHINE": true, "TENANT": true, "PLACE": true, "SITE": true, "ARGUMENT": true,
+	} {
 		other := json.RawMessage(strings.ReplaceAll(config, part, "other"))
 		if differs := digestSettings(driver, other) != digestSettings(driver, json.RawMessage(config)); differs != counts {
 			t.Errorf("another %s changes the digest: %t", part, differs)

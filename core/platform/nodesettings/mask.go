@@ -70,6 +70,18 @@ func (v Value) Locations() (found []string) {
 	return found
 }
 
+// Doubtful returns a value without what is surely a credential. Show masks more of it, so it must not be published.
+func (v Value) Doubtful() string {
+	if namesCredential(v.Name) {
+		return ""
+	}
+	return WithoutPassword(strings.ReplaceAll(string(v.JSON), `\u0026`, "&"))
+}
+
+func namesCredential(name string) bool {
+	return credentialName.MatchString(name) && !referenceName.MatchString(name)
+}
+
 // WithoutPassword removes only what is surely a credential from an address. The rest still identifies its backend.
 func WithoutPassword(address string) string { return urlCredential.ReplaceAllString(address, "$1$2") }
 
@@ -90,8 +102,7 @@ func (v Value) isPublic(drivers []core.Driver) (isKnown bool) {
 
 func (m *masker) show(name string, value any) string {
 	_, isSwitch := value.(bool)
-	isCredential := credentialName.MatchString(name) && !referenceName.MatchString(name)
-	if isCredential && !isSwitch {
+	if namesCredential(name) && !isSwitch {
 		return m.hide(value)
 	}
 
