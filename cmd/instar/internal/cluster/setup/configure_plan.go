@@ -239,6 +239,9 @@ func (r *configurer) findUsers(ctx context.Context, n *nodeChange, target string
 
 	services, err := r.listServices(ctx, m)
 	for _, view := range services {
+		if !isKept && scalesBy(view.Scaling, target) {
+			users = append(users, view.Service.Name)
+		}
 		for _, route := range view.Routes {
 			// A route without a target uses all targets of its driver.
 			used := path.Join(string(core.DriverTraffic), route.Driver, route.Target)
@@ -249,6 +252,17 @@ func (r *configurer) findUsers(ctx context.Context, n *nodeChange, target string
 	}
 	slices.Sort(users)
 	return slices.Compact(users), err
+}
+
+// scalesBy reports whether a query of a service's scaling names a metrics target, as NAME or as DRIVER/NAME.
+func scalesBy(scaling *core.ScalingView, target string) bool {
+	if scaling == nil || !strings.HasPrefix(target, string(core.DriverMetrics)+"/") {
+		return false
+	}
+
+	names := func(m core.Measured) bool { return strings.HasSuffix(target, "/"+m.Source) }
+	return slices.ContainsFunc(scaling.Spec.Targets, func(t core.ScaleTarget) bool { return names(t.Measured) }) ||
+		slices.ContainsFunc(scaling.Spec.Steps, func(s core.ScaleStep) bool { return names(s.Measured) })
 }
 
 // refusals lists each message once, with the nodes that have given it.

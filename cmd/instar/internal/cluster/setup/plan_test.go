@@ -215,3 +215,12 @@ func TestPlanUpInstallsProgramsOnlyOnRequest(t *testing.T) {
 		}
 	}
 }
+
+func TestAMetricsTargetIsInUseByTheQueriesThatNameIt(t *testing.T) {
+	for source, want := range map[string]bool{"eu": true, "prometheus/eu": true, "other/eu": false, "": false} {
+		scaling := &core.ScalingView{Spec: core.ScaleSpec{Steps: []core.ScaleStep{{Measured: core.Measured{Source: source}}}}}
+		if scalesBy(scaling, "metrics/prometheus/eu") != want || scalesBy(scaling, "compute/ec2/eu") {
+			t.Errorf("the source %q: want that only the metrics target can be in use: %t", source, want)
+		}
+	}
+}
