@@ -86,6 +86,8 @@ type ServicePlan struct {
 	Count    int      `json:"count"`
 	Digest   Digest   `json:"digest"` // of the planned revision
 	Strategy Strategy `json:"strategy,omitempty"`
+	// Ensemble is the one of which the service is a member; empty: none.
+	Ensemble string `json:"ensemble,omitempty"`
 	// Canary are the steps in which the new revision gets a part of the requests.
 	Canary []CanaryStep `json:"canary,omitempty"`
 	// Analysis is how steps without an analysis of their own, and the bake, compare the revisions.

@@ -159,6 +159,9 @@ func (e *Engine) planSpec(r state.Reader, d *core.Declared) (core.ServicePlan, e
 		Service: d.Name, Action: core.ActionCreate, Seq: state.Services.Seq(r, d.Name), To: 1,
 		Count: d.Count, Digest: digest, Strategy: d.Spec.Rollout.Strategy, Creates: d.Count,
 	}
+	if d.Spec.Ensemble != nil {
+		sp.Ensemble = d.Spec.Ensemble.Name
+	}
 	svc, exists := state.Services.Get(r, d.Name)
 	if !exists {
 		sp.Diff, sp.Tasks = e.diff(nil, &d.Spec), tasksOf(&d.Spec)

@@ -42,6 +42,7 @@ func TestTurnsOfReleases(t *testing.T) {
 		}
 	})
 	c.step("a release", func(*testing.T) {
+		c.Says("in its turn, while the other members of db are ready", "plan", c.File(c.text("2")))
 		c.apply("2")
 		c.judgeRound()
 	})

@@ -147,6 +147,9 @@ func (u *UI) PrintServicePlan(p *core.ServicePlan) {
 		u.Say("    %s\n", table.Clean(line))
 	}
 	switch {
+	case p.Creates > 0 && len(p.Replaces) > 0 && p.Ensemble != "":
+		u.Say("    %s will be replaced in its turn, while the other members of %s are ready\n",
+			table.Some(p.Replaces), p.Ensemble)
 	case p.Creates > 0 && len(p.Replaces) > 0 && p.Strategy == core.StrategyRolling:
 		u.Say("    %s will be created, %d replaced step by step (max_surge %s, max_unavailable %s): %s\n",
 			english.Count(p.Creates, "instance"), len(p.Replaces), p.MaxSurge, p.MaxUnavailable, table.Some(p.Replaces))
