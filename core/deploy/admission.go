@@ -148,6 +148,11 @@ var rules = []rule{
 	warnOfEffects,        // the plan says what happens to data and to access
 }
 
+// isPruned reports whether the change deletes a service, or whether its source will.
+func (p *proposal) isPruned(r state.Reader, service string) bool {
+	return slices.Contains(p.prunes, service) || state.AwaitsPrune(r, service)
+}
+
 // admitPlan is the stage admit. It adds the verdicts and warnings of the rules to the plan.
 func admitPlan(ctx context.Context, a *attempt) error {
 	p := newProposal(ctx, a.Meta)

@@ -184,7 +184,7 @@ func dataOfPredecessors(r state.Reader, p *proposal, s *proposed) (left []leftDa
 // isOwnerDropped reports whether the files that declare the new service s do not have the owner of a volume any more.
 // Compose files, whose volumes all have an original, declare their whole project, also if they prune nothing.
 func isOwnerDropped(r state.Reader, p *proposal, s *proposed, vol *core.Volume) bool {
-	if slices.Contains(p.prunes, vol.Service) {
+	if p.isPruned(r, vol.Service) {
 		return true
 	}
 

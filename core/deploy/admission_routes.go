@@ -315,8 +315,7 @@ func wasHandedOver(r state.Reader, old spec.OwnedRoute) bool {
 // earlier one whose rollouts are still in progress. A service that its source prunes gives all its addresses, unless it
 // has data: its clients would reach a service without that (I11).
 func isGiven(r state.Reader, p *proposal, old spec.OwnedRoute, taker string) bool {
-	isPruned := slices.Contains(p.prunes, old.Service) || state.AwaitsPrune(r, old.Service)
-	if isPruned && !p.replaces(old.Service) && !hasVolumeData(r, old.Service) {
+	if p.isPruned(r, old.Service) && !p.replaces(old.Service) && !hasVolumeData(r, old.Service) {
 		return true
 	}
 	next := p.desiredSpec(r, old.Service)

@@ -29,6 +29,8 @@ const memberProcess = `artifact { source = %q }
   port "http" { called_at = 7000 }
   volume "data" { path = "data" }`
 
+const memberProbe = `["./member", "ask", "http://127.0.0.1:${port.http}/ready"]`
+
 func buildMember(t *testing.T) (dir string) {
 	dir = t.TempDir()
 	harness.FailOn(t, node.BuildPackage(t.Context(), harness.Built.Repository, "./e2e/member", dir+"/"))
@@ -46,7 +48,7 @@ func newTurns(t *testing.T) *turns {
 	return &turns{
 		Replicated: &harness.Replicated{Members: m, T: t, Ctx: ctx, Dir: dir},
 		runs:       fmt.Sprintf(memberProcess, filepath.Join(dir, "member")),
-		probe:      `["./member", "ask", "http://127.0.0.1:${port.http}/ready"]`,
+		probe:      memberProbe,
 	}
 }
 
