@@ -36,7 +36,10 @@ func (s *Site) URL(m *machine.Machine) *url.URL {
 }
 
 // dialer connects from the network of the clients.
-type dialer struct{ lab *lab.Lab }
+type dialer struct {
+	lab      *lab.Lab
+	patience time.Duration
+}
 
 func (d dialer) Dial(network, address string) (net.Conn, error) {
 	return d.DialTimeout(network, address, timeout)
@@ -50,27 +53,30 @@ func (d dialer) DialTimeout(network, address string, limit time.Duration) (net.C
 	if err != nil {
 		return nil, err
 	}
-	return limitedConn{conn}, nil
+	return limitedConn{conn, d.patience}, nil
 }
 
 // limitedConn limits the wait for each answer. A context would cancel the statement instead, and PostgreSQL then
 // confirms a commit that no standby has.
-type limitedConn struct{ net.Conn }
+type limitedConn struct {
+	net.Conn
+	patience time.Duration
+}
 
 func (c limitedConn) Write(data []byte) (int, error) {
-	if err := c.SetDeadline(time.Now().Add(timeout)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(c.patience)); err != nil {
 		return 0, err
 	}
 	return c.Conn.Write(data)
 }
 
-func (s *Site) connect(address *url.URL) (*sql.DB, error) {
+func (s *Site) connect(address *url.URL, patience time.Duration) (*sql.DB, error) {
 	connector, err := pq.NewConnector(address.String())
 	if err != nil {
 		return nil, err
 	}
 
-	connector.Dialer(dialer{s.Lab})
+	connector.Dialer(dialer{s.Lab, patience})
 	return sql.OpenDB(connector), nil
 }
 
@@ -81,7 +87,7 @@ func (s *Site) Query(ctx context.Context, statement string) (string, error) {
 
 // QueryAt is Query with another machine or account.
 func (s *Site) QueryAt(ctx context.Context, address *url.URL, statement string) (string, error) {
-	db, err := s.connect(address)
+	db, err := s.connect(address, timeout)
 	if err != nil {
 		return "", err
 	}
@@ -93,6 +99,31 @@ func (s *Site) QueryAt(ctx context.Context, address *url.URL, statement string) 
 		return "", nil
 	}
 	return value.String, err
+}
+
+// Hang begins a statement through a machine that only the loss of the primary ends. The channel gets an error if nobody
+// tells the client of that loss before TCP itself would, after two minutes.
+func (s *Site) Hang(ctx context.Context, m *machine.Machine) (<-chan error, error) {
+	const patience = 90 * time.Second
+	db, err := s.connect(s.URL(m), patience)
+	if err != nil {
+		return nil, err
+	}
+	conn, err := db.Conn(ctx)
+	if err != nil {
+		return nil, errors.Join(err, db.Close())
+	}
+
+	ended := make(chan error, 1)
+	go func() {
+		defer close(ended)
+		_, err := conn.ExecContext(ctx, "select pg_sleep(3600)")
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			ended <- fmt.Errorf("a client of %s still waits for its answer: %w", m.Name, err)
+		}
+		_ = errors.Join(conn.Close(), db.Close()) // it is broken
+	}()
+	return ended, nil
 }
 
 // Roles names the members, such as pg-1.

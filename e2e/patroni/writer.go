@@ -48,7 +48,7 @@ func (s *Site) StartWriter(ctx context.Context) (*Writer, error) {
 
 	w := &Writer{site: s}
 	for _, m := range s.Machines[:Size] {
-		pool, err := s.connect(s.URL(m))
+		pool, err := s.connect(s.URL(m), timeout)
 		if err != nil {
 			return nil, err
 		}

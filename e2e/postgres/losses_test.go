@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/instarhq/instar/e2e/machine"
 	"github.com/instarhq/instar/e2e/patroni"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk/kit/waittest"
@@ -60,12 +61,30 @@ func TestBadDayLosesNoWrite(t *testing.T) {
 // pullPlug keeps the machine of a member off until the others take writes.
 func (s *site) pullPlug(member string) {
 	m := s.machineOf(member)
+	var waiting []<-chan error
+	if member == s.roles().Primary {
+		waiting = s.hangBeside(m)
+	}
+
 	s.must(m.PowerOff(s.Context()))
 	s.wantNoLoss("the plug of " + member + " on " + m.Name)
+	for _, ended := range waiting {
+		s.must(<-ended)
+	}
 
 	s.must(s.PowerOn(s.Context(), m))
 	s.roles()
 	s.wantNoLoss("its return")
+}
+
+// hangBeside connects so many clients to the other machines that each HAProxy gets some.
+func (s *site) hangBeside(m *machine.Machine) (waiting []<-chan error) {
+	for i := range 8 {
+		ended, err := s.Hang(s.Context(), s.Machines[(m.Host+i%2)%patroni.Size])
+		s.must(err)
+		waiting = append(waiting, ended)
+	}
+	return waiting
 }
 
 // pullAllPlugs leaves no copy in any memory.

@@ -60,6 +60,9 @@ type member struct {
 	isQuick bool            // updates come every quickEvery
 	present context.Context // ends when the machine vanishes
 	vanish  context.CancelFunc
+
+	expected context.Context // ends when the machine has stayed away
+	giveUp   context.CancelFunc
 }
 
 // spare is an open connection without a stream. With it a new stream does not wait for a handshake.
@@ -74,6 +77,7 @@ func newMember(node, address string, trust *trust, changed func([]string)) *memb
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.present, m.vanish = context.WithCancel(context.Background())
+	m.expected, m.giveUp = context.WithCancel(context.Background())
 	go m.watch()
 	go m.watchMachine()
 	return m
@@ -166,6 +170,9 @@ func (m *member) markDown(err error) {
 	changed := m.up || !m.known
 	if changed {
 		m.since = time.Now()
+	}
+	if m.up {
+		go m.awaitMachine(m.address)
 	}
 	m.known, m.up, m.failure = true, false, err
 	m.dropSpares()

@@ -20,6 +20,9 @@ const (
 	knockTimeout = 200 * time.Millisecond
 )
 
+// Other streams outlast a short outage of the network. They end after lastKnocks × dialTimeout without an answer.
+const lastKnocks = 5
+
 var errVanished = errors.New("its machine does not answer")
 
 // setUrgent sets whether the streams of an endpoint must not wait for a machine that has vanished.
@@ -39,11 +42,13 @@ func (m *member) hasUrgent() bool {
 	return len(m.urgent) > 0
 }
 
-// onVanish calls end if the machine vanishes while an endpoint is urgent.
-func (m *member) onVanish(endpoint string, end func()) (stop func() bool) {
+// onVanish calls end if the machine vanishes while an endpoint is urgent, or if it stays away.
+func (m *member) onVanish(endpoint string, end func()) (stop func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return context.AfterFunc(m.present, func() {
+
+	stopLate := context.AfterFunc(m.expected, end)
+	stopEarly := context.AfterFunc(m.present, func() {
 		m.mu.Lock()
 		isUrgent := m.urgent[endpoint]
 		m.mu.Unlock()
@@ -51,6 +56,10 @@ func (m *member) onVanish(endpoint string, end func()) (stop func() bool) {
 			end()
 		}
 	})
+	return func() {
+		stopEarly()
+		stopLate()
+	}
 }
 
 // watchMachine notices a pulled plug. A late update alone proves nothing, because the other relay may be busy. But its
@@ -69,7 +78,7 @@ func (m *member) watchMachine() {
 		case failed == knocks:
 			m.markVanished()
 			failed = 0
-		case knock(m.ctx, address):
+		case knock(m.ctx, address, knockTimeout):
 			failed, wait = 0, knockAfter
 		default:
 			failed, wait = failed+1, 0
@@ -77,9 +86,24 @@ func (m *member) watchMachine() {
 	}
 }
 
-// knock reports whether the kernel of a machine answers. A failure always takes knockTimeout.
-func knock(ctx context.Context, address string) bool {
-	ctx, cancel := context.WithTimeout(ctx, knockTimeout)
+// awaitMachine ends all streams to an unreachable relay, unless its kernel answers. A client cannot notice the loss by
+// itself, because its keep-alive probes end at the proxy. Streams outlive close, and so does this.
+func (m *member) awaitMachine(address string) {
+	for range lastKnocks {
+		if knock(context.Background(), address, dialTimeout) || m.isUp() {
+			return
+		}
+	}
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.giveUp()
+	m.expected, m.giveUp = context.WithCancel(context.Background())
+}
+
+// knock reports whether the kernel of a machine answers. A failure always takes the timeout.
+func knock(ctx context.Context, address string, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
 	if err == nil {
