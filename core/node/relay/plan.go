@@ -2,6 +2,7 @@ package relay
 
 import (
 	"reflect"
+	"net"
 	"slices"
 
 	"github.com/instarhq/instar/core"
@@ -126,12 +127,22 @@ func (r *Relay) planMembers(view *state.View) plan.Plan {
 		if node, _ := state.Nodes.Get(view, name); m.State != core.MemberRemoved && name != r.cfg.Node {
 			status, _ := state.NodeStatuses.Get(view, name)
 			p.Members[name] = plan.Member{
-				Relay: node.Relay, Away: status.State == core.NodeUnreachable || status.State == core.NodeDown,
+				Relay: relayAddress(&m, &node), Away: status.State == core.NodeUnreachable || status.State == core.NodeDown,
 			}
 		}
 	}
 	slices.Sort(p.Revoked)
 	return p
+}
+
+// relayAddress has the host that the cluster has accepted for a member. The node itself may advertise a wrong one.
+func relayAddress(m *core.Member, node *core.Node) string {
+	host, _, _ := net.SplitHostPort(m.Address)
+	_, port, err := net.SplitHostPort(node.Relay)
+	if host == "" || err != nil {
+		return node.Relay
+	}
+	return net.JoinHostPort(host, port)
 }
 
 // planServed returns the ports of an instance to which other members may connect through this node.

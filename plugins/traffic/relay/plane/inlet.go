@@ -121,6 +121,9 @@ func (i *inlet) updateSince(position int) (u update, next int, changed <-chan st
 
 // accept serves connections until the listener is closed.
 func (i *inlet) accept(listener net.Listener) {
+	listening, stop := context.WithCancel(i.active)
+	defer stop()
+
 	for {
 		raw, err := listener.Accept()
 		if errors.Is(err, net.ErrClosed) {
@@ -133,13 +136,13 @@ func (i *inlet) accept(listener net.Listener) {
 		i.conns.busy.Add(1)
 		go func() {
 			defer i.conns.busy.Add(-1)
-			i.serveConn(raw)
+			i.serveConn(listening, raw)
 		}()
 	}
 }
 
 // serveConn serves the streams of one connection.
-func (i *inlet) serveConn(raw net.Conn) {
+func (i *inlet) serveConn(listening context.Context, raw net.Conn) {
 	defer func() { _ = raw.Close() }() // a failed stream has reset the connection already
 	conn, err := i.handshake(raw)
 	if errors.Is(err, io.EOF) {
@@ -164,7 +167,7 @@ func (i *inlet) serveConn(raw net.Conn) {
 			return // revoked or expired since the last stream; a member with a new certificate connects again
 		}
 		if r.Watch {
-			i.sendUpdates(w, r)
+			i.sendUpdates(listening, w, r)
 			return
 		}
 		if !i.stream(w, r) {
@@ -296,8 +299,9 @@ func (i *inlet) setDown(e plan.Endpoint, down bool) bool {
 	return true
 }
 
-// sendUpdates sends updates to a watcher until the connection ends.
-func (i *inlet) sendUpdates(conn *wire, r request) {
+// sendUpdates sends updates to a watcher until the connection ends. It also ends with the listener, because updates
+// promise that new streams are accepted.
+func (i *inlet) sendUpdates(listening context.Context, conn *wire, r request) {
 	tick := time.NewTicker(updateEvery)
 	defer tick.Stop()
 	if r.Quick {
@@ -316,7 +320,7 @@ func (i *inlet) sendUpdates(conn *wire, r request) {
 				position = nothingSent
 			}
 			u, position, changed = i.updateSince(position)
-		case <-i.active.Done(): // members connect to the new process
+		case <-listening.Done(): // members connect to the new address or process
 			return
 		}
 	}
