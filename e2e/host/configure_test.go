@@ -124,7 +124,7 @@ func (l *laptop) replaceMachine(servers []*server) {
 	last := servers[2]
 	failOn(l.t, last.CutPower(last.patiently()))
 	l.run(`echo 'volumes { allow = ["/srv"] }' >>nodes/all.hcl`)
-	l.fails("instar cluster configure -yes nodes", "ops@n3", "list the machines")
+	l.fails("instar cluster configure -yes nodes", "ops@n3", "at the end of the command: ops@n1 ops@n2\n")
 	l.run("instar cluster configure -yes -hold 0s nodes ops@n1 n2", "left out: n3")
 	l.run("instar cluster remove -wait n3")
 	l.fails("instar cluster configure nodes", "nodes/n3.hcl:1")

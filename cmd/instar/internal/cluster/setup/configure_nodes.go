@@ -80,7 +80,7 @@ func (r *configurer) findNodes(ctx context.Context) error {
 
 func (r *configurer) findMachines(ctx context.Context) ([]*machine, error) {
 	if len(r.listed) == 0 {
-		machines, _, err := r.findSavedMembers(ctx, "list the machines at the end of the command: ops@n1 n2 n3")
+		machines, _, err := r.findSavedMembers(ctx, "list the machines at the end of the command:")
 		return machines, err
 	}
 

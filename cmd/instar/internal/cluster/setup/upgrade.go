@@ -85,7 +85,7 @@ func unlisted(status *core.ClusterStatus, machines []*machine) (names []string) 
 // findMembers inspects the machines of the command line, or else all members.
 func (s *session) findMembers(ctx context.Context) ([]*machine, *core.ClusterStatus, error) {
 	if s.c.NArg() == 1 {
-		return s.findSavedMembers(ctx, "list the machines: instar cluster upgrade PACKAGE ops@n1 n2 n3")
+		return s.findSavedMembers(ctx, "list the machines: instar cluster upgrade PACKAGE")
 	}
 	destinations, err := remote.Destinations(s.c.Args().Tail())
 	if err != nil {
@@ -100,23 +100,27 @@ func (s *session) findMembers(ctx context.Context) ([]*machine, *core.ClusterSta
 }
 
 func (s *session) findSavedMembers(ctx context.Context, listMachines string) ([]*machine, *core.ClusterStatus, error) {
+	example := listMachines + " ops@n1 n2 n3"
 	login, err := connect.ChosenLogin(s.c)
 	if err != nil {
 		return nil, nil, err
 	}
 	if len(login.SSH) == 0 {
-		return nil, nil, ui.Usage("no context of instar cluster up is in use").WithHint("%s", listMachines)
+		return nil, nil, ui.Usage("no context of instar cluster up is in use").WithHint("%s", example)
 	}
 	// A machine that was removed from the cluster need not answer.
 	machines, failures := s.inspectAll(ctx, slices.Sorted(maps.Values(login.SSH)))
 	status, err := s.clusterStatus(ctx, machines)
 	if err != nil {
-		return nil, nil, withHint(errors.Join(failures, err), listMachines)
+		return nil, nil, withHint(errors.Join(failures, err), example)
 	}
 	machines = slices.DeleteFunc(machines, func(m *machine) bool { return memberOf(status, m.name) == nil })
 	if missing := unlisted(status, machines); len(missing) > 0 {
+		for _, m := range machines {
+			listMachines += " " + m.destination
+		}
 		err := fmt.Errorf("the context has no working ssh destination for %s", english.And(missing))
-		return nil, nil, withHint(errors.Join(failures, err), nothingChanged+"; you can "+listMachines)
+		return nil, nil, withHint(errors.Join(failures, err), nothingChanged+"; to go on without, "+listMachines)
 	}
 	return machines, status, nil
 }
