@@ -81,7 +81,7 @@ service "pg" {
 
 # HAProxy leads clients to the primary.
 service "db" {
-  count      = 2
+  instances  = "every_node"
   names      = { pg = "pg" }
   depends_on = ["pg"]
   env = merge(local.env, {
