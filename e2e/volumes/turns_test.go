@@ -119,7 +119,13 @@ service "db" {
 		c.Says("instar cluster remove "+c.Names[dead], "service", "show", "db-1")
 		c.Must("apply", "-yes", "-detach", c.File(c.text("4")))
 		c.Says("instar service scale "+lost+" 0", "service", "show", "db-1")
-		t.Log(c.Must("status"))
+		if status := c.Must("status"); strings.Contains(status, "is not in effect") {
+			t.Errorf("the status repeats the loss for each link:\n%s", status)
+		}
+		if out := c.Must("rollback", "db"); !strings.Contains(out, "but "+lost+" is not ready") {
+			t.Errorf("a rollback does not name the dead member:\n%s", out)
+		}
+		c.Must("apply", "-yes", "-detach", c.File(c.text("4")))
 		if stopped := c.who("stop", ""); len(stopped) > 0 {
 			t.Fatalf("%v have stopped", stopped)
 		}

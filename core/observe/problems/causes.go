@@ -140,8 +140,6 @@ func (c causes) followsLossOf(r *core.Risk, node string) bool {
 			isUnheld := a.Address.Paused == "" && len(a.Holders) == 0
 			return a.Address.Name == r.Subject && isUnheld && slices.Contains(a.Unreachable, node)
 		})
-	case core.ProblemRouteFails: // the links to a member list it until it has ended
-		return state.EnsembleOf(c.view, r.Service) != nil && c.needs(r.Service, node)
 	case core.ProblemWritesLost:
 		return r.Node == node
 	case core.ProblemCopyStale, core.ProblemCopyUnverified:

@@ -33,6 +33,11 @@ func routeRisks(v *state.View) (out []core.Risk) {
 		if len(nodes) == 0 || route.Removed {
 			continue
 		}
+
+		// The links to a member list it until it has ended. The loss of its node is a problem of its own.
+		if m := state.MembershipOf(v, route.Service); m != nil && m.Node != "" && !isAnswering(v, m.Node) {
+			continue
+		}
 		r := serviceRisk(route.Service, core.ProblemRouteFails, criticalIf(!works),
 			"remove the cause there; details: instar route show "+name, "route %s is not in effect on %s", name, listSome(nodes))
 		r.Subject, r.Cause, r.Next = name, &core.Failure{Message: why}, "retries every few seconds"

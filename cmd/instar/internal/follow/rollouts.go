@@ -67,7 +67,7 @@ func Rollouts(u *ui.UI, c *cli.Context, api *client.Client, ids []string, want E
 	err := w.follow(waiting)
 	switch {
 	case err == nil:
-		return w.outcome()
+		return w.outcome(ctx)
 	case ctx.Err() != nil:
 		return ui.StoppedWaiting("stopped waiting; the rollout continues").
 			WithHint("instar rollout watch %s", ids[0])
@@ -169,21 +169,40 @@ func (w *waiter) retryable(ctx context.Context, id string, err error) error {
 }
 
 // outcome prints which revisions serve now, and why rollouts did not end as expected.
-func (w *waiter) outcome() error {
+func (w *waiter) outcome(ctx context.Context) error {
 	failed := 0
 	for i := range w.views {
 		r := &w.views[i].Rollout
-		if !r.Reached(w.want(r)) {
+		result, isWell := w.describeResult(ctx, r)
+		switch {
+		case !r.Reached(w.want(r)):
 			failed++
-			w.explain(r)
-		} else if !w.quiet {
-			w.SayDone("service %s: %s\n", r.Service, serves(w.want(r)))
+			w.explain(r, result)
+		case !isWell:
+			w.SayWarnings([]string{result})
+		case !w.quiet:
+			w.SayDone("%s\n", result)
 		}
 	}
 	if failed > 0 {
 		return ui.ErrReported
 	}
 	return nil
+}
+
+// describeResult says what serves after a rollout. One that is undone has not verified the old revision.
+func (w *waiter) describeResult(ctx context.Context, r *core.Rollout) (result string, isWell bool) {
+	if isUndone := r.From != 0 && r.LeadsTo() != r.To; isUndone {
+		v, _ := w.client.Service(ctx, r.Service, 0) // without it, the rollout is all that is known
+		why := MemberLeft(&v)
+		if why == "" && v.Service.Count > 0 && v.Healthy == 0 {
+			why = "no instance is healthy"
+		}
+		if why != "" {
+			return fmt.Sprintf("service %s has revision %d, but %s", r.Service, r.LeadsTo(), why), false
+		}
+	}
+	return fmt.Sprintf("service %s: %s", r.Service, serves(r.LeadsTo())), true
 }
 
 func serves(revision int) string {
@@ -193,7 +212,7 @@ func serves(revision int) string {
 	return fmt.Sprintf("revision %d serves", revision)
 }
 
-func (w *waiter) explain(r *core.Rollout) {
+func (w *waiter) explain(r *core.Rollout, result string) {
 	message, logs := r.Reason, []string(nil)
 	switch {
 	case r.Failure != nil:
@@ -213,7 +232,7 @@ func (w *waiter) explain(r *core.Rollout) {
 		w.printLogs(logs)
 	}
 	if r.Phase != core.RolloutSuperseded {
-		w.SayErr("  service %s: %s\n", r.Service, serves(r.LeadsTo()))
+		w.SayErr("  %s\n", result)
 	}
 	w.SayErr("  more: instar rollout show %s\n", r.ID())
 }
