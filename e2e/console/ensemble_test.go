@@ -37,7 +37,11 @@ func TestEnsemble(t *testing.T) {
 	p.see("pg-2 healthy primary n1 r2", "pg-3 has version 2", "pg-1, pg-2 and pg-3 on one node")
 	p.checkLayouts()
 
-	p.change("Roll back")
+	p.click("Roll back")
+	p.see("the primary is last")
+	p.click("Roll back")
+	p.see("gets the data of pg-3/data as revision 2 has left it")
+	p.click("Close")
 	p.see("pg-1 healthy n1 r1", "pg-2 healthy primary n1 r1", "pg-3 healthy n1 r1")
 
 	volume, err := c.api.Volume(t.Context(), "pg-3", "data")
