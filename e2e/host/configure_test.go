@@ -45,6 +45,12 @@ const acmeService = `service "web" {
 }
 `
 
+const idleService = `service "idle" {
+  compute "process" { command = ["sleep", "infinity"] }
+  rollout { bake = "0s" }
+}
+`
+
 // TestConfiguringACluster installs and upgrades a generated driver on three machines, and tries changes that fail.
 // Clients call all machines meanwhile, and no request fails.
 func TestConfiguringACluster(t *testing.T) {
@@ -199,6 +205,12 @@ func TestConfiguringOneMachine(t *testing.T) {
 		cmp new.hcl /etc/instar/instard.hcl`)
 	l.run(configure+"-overwrite nodes ops@n1", `"warn" → "debug"`)
 	s.expectNone("journalctl", "hunter2")
+
+	failOn(t, s.Write(s.patiently(), "/root/idle.hcl", idleService))
+	s.run("instar apply -yes idle.hcl")
+	l.write("nodes/n1.hcl", `compute "process" "local" { _remove = true }`)
+	l.fails(configure+"-plan nodes ops@n1", "nodes/n1.hcl:1: ", "in use by idle")
+	l.run(configure+"-plan -force nodes ops@n1", "valid on n1")
 }
 
 // generateDriver builds instar-compute-acme_1, _2 and _3 with instar driver new. The last one has crashingSource.
