@@ -121,14 +121,21 @@ func TestConfiguringACluster(t *testing.T) {
 		load.expectNoFailure()
 		t.Logf("%s has answered %d requests", load.s.Name(), load.count())
 	}
-
-	l.replaceMachine(servers)
 }
 
-// replaceMachine configures a cluster while a machine is dead, and then adds a new one with the directory.
-func (l *laptop) replaceMachine(servers []*server) {
-	last := servers[2]
-	failOn(l.t, last.CutPower(last.patiently()))
+// TestReplacingAConfiguredMachine configures a cluster while a machine is dead, and adds a new one with the directory.
+func TestReplacingAConfiguredMachine(t *testing.T) {
+	soak.Only(t, soak.Host)
+	t.Parallel()
+	servers := newServers(t, host.Debian13, 3)
+	l, last := newLaptop(servers), servers[2]
+	l.generateDriver(last.repository)
+	bootBare(servers...)
+	l.run(`mkdir nodes; echo 'compute "acme" "local" {}' >nodes/all.hcl
+		instar cluster up -yes -package instar.deb -settings nodes -driver instar-compute-acme_2 ops@n1 n2 n3`)
+
+	last.run("sync")
+	failOn(t, last.CutPower(last.patiently()))
 	l.run(`echo 'volumes { allow = ["/srv"] }' >>nodes/all.hcl`)
 	l.fails("instar cluster configure -yes nodes", "ops@n3", "at the end of the command: ops@n1 ops@n2\n")
 	l.run("instar cluster configure -yes -hold 0s nodes ops@n1 n2", "left out: n3")

@@ -37,9 +37,9 @@ func New(ctx context.Context, l *lab.Lab, number int, image Image, dir string) (
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, err
 	}
-	// The kernel takes over the address of the lab's host.
+	// The kernel takes over the address of the lab's host. After a second boot, it would drop unsegmented frames.
 	const bridge = `ip address flush eth0 && ip tuntap add tap0 mode tap && ip link add br0 type bridge &&
-		ip link set eth0 master br0 && ip link set tap0 master br0 up && ip link set br0 up`
+		ip link set eth0 master br0 && ip link set tap0 master br0 gso_max_segs 1 up && ip link set br0 up`
 	if err := run(ctx, l.Wrap(number, []string{"sh", "-c", bridge})...); err != nil {
 		return nil, err
 	}

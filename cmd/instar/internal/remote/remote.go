@@ -27,6 +27,8 @@ const (
 	// asRoot runs the script $0.
 	asRoot = `sudo="sudo -n"; [ "$(id -u)" != 0 ] || sudo=; exec $sudo sh -ec "$0" sh "$SSH_CONNECTION" "$@"`
 
+	sshFailed = 255 // its exit status, instead of the script's
+
 	shownLines = 20 // of the errors of a script
 	maxTempDir = 50 // bytes; the path of a socket has at most 103, and ssh adds 17
 )
@@ -130,6 +132,8 @@ func (s *Shell) Run(ctx context.Context, destination string, script Script) (str
 	case !hasStarted:
 		return "", fmt.Errorf("%s: cannot run a command as root; that needs ssh, and sudo without a password%s",
 			destination, last)
+	case cmd.ProcessState.ExitCode() == sshFailed:
+		return out, fmt.Errorf("%s: %s: ssh has lost its connection%s", destination, script.Title, last)
 	case err != nil && !errors.Is(err, exec.ErrWaitDelay):
 		return out, fmt.Errorf("%s: %s: %w%s", destination, script.Title, err, last)
 	}
