@@ -52,10 +52,9 @@ const idleService = `service "idle" {
 `
 
 // TestConfiguringACluster installs and upgrades a generated driver on three machines, and tries changes that fail.
-// Clients call all machines meanwhile, and no request fails.
+// Clients call all machines meanwhile, and no request fails. It runs alone, because a trial has a time limit.
 func TestConfiguringACluster(t *testing.T) {
 	soak.Only(t, soak.Host)
-	t.Parallel()
 	servers := newServers(t, host.Debian13, 3)
 	l, first := newLaptop(servers), servers[0]
 	l.generateDriver(first.repository)
