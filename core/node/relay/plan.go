@@ -1,8 +1,8 @@
 package relay
 
 import (
-	"reflect"
 	"net"
+	"reflect"
 	"slices"
 
 	"github.com/instarhq/instar/core"
