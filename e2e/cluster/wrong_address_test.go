@@ -37,9 +37,9 @@ func TestWrongAddressOfANodeCostsNoRequest(t *testing.T) {
 	harness.FailOn(t, err)
 	browser := &http.Client{Transport: &http.Transport{DialContext: m.Dial, DisableKeepAlives: true}}
 
-	nobody := m.Hosts.Address(77)
+	unused := m.Hosts.Address(77)
 	for _, mistake := range []struct{ setting, node, shows string }{
-		{`advertise = "` + nobody + `:4748"`, "n2", nobody + ":4749"},
+		{`advertise = "` + unused + `:4748"`, "n2", unused + ":4749"},
 		{`relay = "127.0.0.1:4749"`, "n1", "connection refused"},
 	} {
 		text := strings.Replace(string(before), "cluster {", "cluster {\n"+mistake.setting, 1)

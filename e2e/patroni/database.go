@@ -101,8 +101,8 @@ func (s *Site) QueryAt(ctx context.Context, address *url.URL, statement string) 
 	return value.String, err
 }
 
-// Hang begins a statement through a machine that only the loss of the primary ends. The channel gets an error if nobody
-// tells the client of that loss before TCP itself would, after two minutes.
+// Hang begins a statement through a machine that only the loss of the primary ends. The channel gets an error unless
+// the connection ends before TCP itself would notice that loss, after two minutes.
 func (s *Site) Hang(ctx context.Context, m *machine.Machine) (<-chan error, error) {
 	const patience = 90 * time.Second
 	db, err := s.connect(s.URL(m), patience)
