@@ -22,23 +22,7 @@ var computeLogs = []computeCheck{
 	}},
 	{"logs/follow-ends", "Logs with Follow returns when the instance is destroyed", func(c *computeRun) {
 		c.needsCapability(sdk.CapLogs)
-		spec := c.spec()
-		c.create(spec)
-		ended := make(chan error, 1)
-		go func() {
-			ended <- c.Driver.Logs(c.Context(), spec.ID, sdk.LogOptions{Follow: true}, func(sdk.LogLine) error { return nil })
-		}()
-		pause := time.NewTimer(100 * time.Millisecond)
-		<-pause.C
-		c.destroy(spec.ID)
-		select {
-		case err := <-ended:
-			if err != nil {
-				c.Errorf("Logs ended with %v, want no error", err)
-			}
-		case <-time.After(c.soon()):
-			c.Errorf("Logs did not end within %s after the instance was destroyed", c.soon())
-		}
+		checkFollowEnds(c)
 	}},
 	{"logs/after-restart", "a new process returns the output from before its start", func(c *computeRun) {
 		c.needs(c.Talks != nil, "Talks")
@@ -124,5 +108,44 @@ func checkLogs(c *computeRun) {
 	}
 	if n := read(sdk.LogOptions{Tail: 2}); n != 2 {
 		c.Errorf("Tail 2 returns %d lines", n)
+	}
+}
+
+func checkFollowEnds(c *computeRun) {
+	spec := c.spec()
+	if c.Talks != nil {
+		spec.Config = c.Talks
+	}
+	c.create(spec)
+
+	following, hasLine := context.WithCancel(context.Background())
+	defer hasLine()
+	ended := make(chan error, 1)
+	go func() {
+		ended <- c.Driver.Logs(c.Context(), spec.ID, sdk.LogOptions{Follow: true}, func(sdk.LogLine) error {
+			hasLine()
+			return nil
+		})
+	}()
+
+	// Only a line shows that Logs has found the instance. Without Talks, none may ever come.
+	limit := c.patience()
+	if c.Talks == nil {
+		limit = 100 * time.Millisecond
+	}
+	select {
+	case <-following.Done():
+	case <-time.After(limit):
+	}
+	c.destroy(spec.ID)
+
+	select {
+	case err := <-ended:
+		wasOvertaken := c.Talks == nil && sdk.CodeOf(err) == sdk.CodeNotFound
+		if err != nil && !wasOvertaken {
+			c.Errorf("Logs ended with %v, want no error", err)
+		}
+	case <-time.After(c.soon()):
+		c.Errorf("Logs did not end within %s after the instance was destroyed", c.soon())
 	}
 }

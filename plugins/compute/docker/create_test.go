@@ -231,15 +231,25 @@ func TestGraceAndStopSignal(t *testing.T) {
 	polite := r.spec(`{"command": ["sh", "-c", "trap 'echo asked; exit 0' USR1; echo ready; sleep 3600 & wait"], ` +
 		`"stop_signal": "SIGUSR1"}`)
 	r.create(polite)
-	r.printed(polite.ID, "ready")
+
+	// The container must not be destroyed before Logs has found it.
 	var lines []string
-	followed := make(chan error, 1)
+	ready, followed := make(chan struct{}), make(chan error, 1)
 	go func() {
 		followed <- r.driver.Logs(t.Context(), polite.ID, sdk.LogOptions{Follow: true}, func(l sdk.LogLine) error {
 			lines = append(lines, l.Text)
+			if l.Text == "ready" {
+				close(ready)
+			}
 			return nil
 		})
 	}()
+	select {
+	case <-ready:
+	case err := <-followed:
+		t.Fatalf("Logs ended before the container was ready: %v", err)
+	}
+
 	began := time.Now()
 	if err := r.driver.Destroy(t.Context(), polite.ID, 50*time.Second); err != nil {
 		t.Fatalf("Destroy: %v", err)
@@ -253,6 +263,7 @@ func TestGraceAndStopSignal(t *testing.T) {
 	if !slices.Contains(lines, "ready") {
 		t.Errorf("the output was %q", lines)
 	}
+
 	deaf := r.spec(`{"command": ["sh", "-c", "trap '' TERM; echo ready; sleep 3600 & wait; sleep 3600"]}`)
 	r.create(deaf)
 	r.printed(deaf.ID, "ready")
