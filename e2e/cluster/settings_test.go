@@ -14,7 +14,7 @@ import (
 func TestSettingsAreRecordedOnBadDays(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
-	tr := harness.EmptyTrio(t, releasedBinaries(t))
+	tr := harness.EmptyTrio(t, binariesOf(t, releaseOfLevel11))
 	c := &harness.Cluster{T: t, Node: tr.Nodes[0]}
 	report := filepath.Join(tr.Dir, "released.html")
 	c.Must("report", "create", "-framework", "soc2", "-from", "1h", "-out", report)
@@ -36,7 +36,7 @@ func TestSettingsAreRecordedOnBadDays(t *testing.T) {
 		})
 	}
 
-	t.Log("a change is made and undone while a member runs the last release")
+	t.Log("a change is made and undone while a member runs a release of level 11")
 	upgrade(0)
 	upgrade(2)
 	runWith(`volumes { allow = ["/early"] }`)

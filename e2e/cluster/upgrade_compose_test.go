@@ -43,7 +43,11 @@ func TestComposeProjectsOfEarlierVersions(t *testing.T) {
 		}
 		before := describeDB()
 		_, plan := c.Instar("plan", filepath.Join(dir, "shop/compose.yaml"))
-		c.MustContain(plan, strings.Fields(before)[0], "in_order", "keep_unhealthy", "response_timeout", "shop-db-1")
+		if strings.Contains(t.Name(), releaseOfLevel11) { // the plan shows each correction of the converter since then
+			c.MustContain(plan, strings.Fields(before)[0], "in_order", "keep_unhealthy", "response_timeout", "shop-db-1")
+		} else {
+			c.MustContain(plan, "nothing to change")
+		}
 
 		c.Must("apply", "-yes", "-var", "RELEASE=2", filepath.Join(dir, "shop/compose.yaml"))
 		awaitPage(t, files+"start", "2 a-password-of-this-fixture\n")

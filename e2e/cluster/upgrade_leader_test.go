@@ -4,19 +4,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/e2e/harness"
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// An upgraded node forwards a new request, and one with a new field, to a leader of the last release.
+// An upgraded node forwards a new request, and one with a new field, to a leader of an earlier release.
 func TestOlderLeaderIsNamed(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
-	tr := harness.EmptyTrio(t, releasedBinaries(t))
-	if level(t, tr) >= core.LevelVerified {
-		t.Skip("the last release knows these requests")
-	}
+	tr := harness.EmptyTrio(t, binariesOf(t, releaseOfLevel11))
 	upgrade(t, tr, 2, harness.Built.Bin)
 	tr.Lead(t, []string{"n1"})
 

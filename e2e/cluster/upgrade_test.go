@@ -36,17 +36,25 @@ var releasedPrograms = []string{
 // buildingRelease lets one test build, and the others wait: Go does not share the work of builds that run at once.
 var buildingRelease sync.Mutex
 
-// releasedBinaries builds the previous release from the history of the repository, once for each machine.
+// releaseOfLevel11 is the newest release that neither compares copies nor records the settings of nodes.
+const releaseOfLevel11 = "717ae884"
+
+// releasedBinaries returns the folder with the programs of the last release.
 func releasedBinaries(t *testing.T) string {
+	t.Helper()
+	last, err := os.ReadFile(filepath.Join(releasedDir, "last"))
+	harness.FailOn(t, err)
+	return binariesOf(t, strings.TrimSpace(string(last)))
+}
+
+// binariesOf builds a release from the history of the repository, once for each machine.
+func binariesOf(t *testing.T, release string) string {
 	t.Helper()
 	buildingRelease.Lock()
 	defer buildingRelease.Unlock()
-	last, err := os.ReadFile(filepath.Join(releasedDir, "last"))
-	harness.FailOn(t, err)
-	lastRelease := strings.TrimSpace(string(last))
 	cache, err := os.UserCacheDir()
 	harness.FailOn(t, err)
-	bin := filepath.Join(cache, "instar", "released", lastRelease+"-"+runtime.Version(),
+	bin := filepath.Join(cache, "instar", "released", release+"-"+runtime.Version(),
 		strings.Join(releasedPrograms, "+"))
 	if _, err := os.Stat(bin); err == nil {
 		return bin
@@ -58,9 +66,9 @@ func releasedBinaries(t *testing.T) string {
 	source, fresh := filepath.Join(top, "source"), filepath.Join(top, "bin")
 	harness.FailOn(t, os.Mkdir(source, 0o755))
 	archive := exec.CommandContext(t.Context(), "git", "-C", harness.Built.Repository, "archive", "-o", source+".tar",
-		lastRelease)
+		release)
 	if out, err := archive.CombinedOutput(); err != nil {
-		t.Fatalf("the last release is built from the history of a whole clone (git fetch --unshallow): %v\n%s", err, out)
+		t.Fatalf("a release is built from the history of a whole clone (git fetch --unshallow): %v\n%s", err, out)
 	}
 	harness.Execute(t, "tar", "-xf", source+".tar", "-C", source)
 	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-ldflags=-s -w", "-o", fresh+"/")
@@ -69,7 +77,7 @@ func releasedBinaries(t *testing.T) string {
 	}
 	build.Dir, build.Env = source, append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the last release: %v\n%s", err, out)
+		t.Fatalf("build the release %s: %v\n%s", release, err, out)
 	}
 	if err := os.Rename(fresh, bin); err != nil && !errors.Is(err, os.ErrExist) { // another process was faster
 		t.Fatal(err)

@@ -90,8 +90,25 @@ func TestCopiesOfEarlierVersions(t *testing.T) {
 func TestUpgradeWithCopiesOfAVolume(t *testing.T) {
 	soak.Only(t, soak.Upgrade)
 	t.Parallel()
+	upgradeWithCopies(t, releasedBinaries(t), func(*harness.Replicated, int) {})
+}
+
+// A node of level 11 cannot compare a volume that moves to it, so the original is kept.
+func TestUpgradeWithCopiesThatCannotBeCompared(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	upgradeWithCopies(t, binariesOf(t, releaseOfLevel11), func(r *harness.Replicated, source int) {
+		waittest.Until(t, "the original is set aside", func() bool {
+			aside, _ := filepath.Glob(r.Volumes(source, ".snapshots/db/*/data/db")) // the pattern is valid
+			return len(aside) == 1
+		})
+	})
+}
+
+// upgradeWithCopies calls movedToOld when the volume has moved from an upgraded node to one with the programs of old.
+func upgradeWithCopies(t *testing.T, old string, movedToOld func(r *harness.Replicated, source int)) {
 	need.Program(t, "rsync")
-	m, ctx := harness.NewMembersBy(t, releasedBinaries(t), (*lab.Lab).Enter, func(o *node.ClusterOptions) {
+	m, ctx := harness.NewMembersBy(t, old, (*lab.Lab).Enter, func(o *node.ClusterOptions) {
 		o.Member, o.NodeConfig, o.Config = `node_grace = "30s"`, nil, harness.ReplicatedNode
 	})
 	r := &harness.Replicated{Members: m, T: t, Ctx: ctx, Dir: t.TempDir()}
@@ -116,10 +133,7 @@ func TestUpgradeWithCopiesOfAVolume(t *testing.T) {
 	moveTo(holder)
 	upgrade(3 - home - holder)
 	moveTo(home)
-	waittest.Until(t, "the original is set aside, because its target could not compare", func() bool {
-		aside, _ := filepath.Glob(r.Volumes(holder, ".snapshots/db/*/data/db")) // the pattern is valid
-		return len(aside) == 1
-	})
+	movedToOld(r, holder)
 	upgrade(home)
 	waittest.Until(t, "the level rises", func() bool {
 		status, err := r.Nodes[0].API.ClusterStatus(ctx)

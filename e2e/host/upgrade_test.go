@@ -11,7 +11,7 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// lastRelease is the newest release in the changelog.
+// lastRelease is the newest release whose machines must be upgraded before `instar cluster configure` works.
 const lastRelease = "717ae884"
 
 // TestUpgradeOfACluster upgrades three machines from the last release while clients call all of them: with a package

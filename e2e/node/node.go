@@ -53,17 +53,24 @@ func TempDir() (string, error) {
 	return dir, os.Chmod(dir, 0o711)
 }
 
-// Start starts instard and waits until it is ready. If there is an error, it still returns the node if something must
-// be torn down.
-func Start(ctx context.Context, options Options) (*Node, error) {
-	n := &Node{options: options, Address: "unix://" + filepath.Join(options.DataDir, "instar.sock")}
-	api, err := client.New(n.Address)
+// New returns a node that has not been started.
+func New(options Options) (*Node, error) {
+	address := "unix://" + filepath.Join(options.DataDir, "instar.sock")
+	api, err := client.New(address)
 	if err != nil {
 		return nil, err
 	}
-	n.API = api
-	err = n.Start(ctx)
-	return n, err
+	return &Node{options: options, Address: address, API: api}, nil
+}
+
+// Start starts instard and waits until it is ready. If there is an error, it still returns the node if something must
+// be torn down.
+func Start(ctx context.Context, options Options) (*Node, error) {
+	n, err := New(options)
+	if err != nil {
+		return nil, err
+	}
+	return n, n.Start(ctx)
 }
 
 // DataDir returns the data directory of the node.
