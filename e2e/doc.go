@@ -18,5 +18,6 @@
 //
 // The other packages: demo is `make demo`, lab makes hosts out of network namespaces, host boots Debian with systemd on
 // them, chaos injects faults, rush triples the load and lowers it again, bench measures, console drives a browser, and
-// imports checks the rules of the tree. need, soak, progress and generated serve all tests.
+// imports checks the rules of the tree.
+// need, soak, progress and generated serve all tests; conditions is a linter.
 package e2e
