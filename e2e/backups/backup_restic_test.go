@@ -18,8 +18,8 @@ func TestBackupsOfAScheduleExpire(t *testing.T) {
 	repository, password := harness.ResticPlace(t)
 	c.ApplyDiary(harness.Diary{Name: "db", Volume: "data", Word: "one"})
 	c.Must("backup", "init", repository, "-password-file", password)
-	c.Must("backup", "schedule", "often", "-at", "* * * * *", "-keep-last", "1")
 	for _, result := range []string{"no backup has expired", "deleted 1 backup"} {
+		c.ScheduleNow("often", "-keep-last", "1")
 		c.Await(result, func() bool {
 			jobs, err := c.Node.API.BackupJobs(t.Context(), client.List{})
 			harness.FailOn(t, err)

@@ -99,7 +99,7 @@ func TestFailedDrillIsReported(t *testing.T) {
 	})
 
 	harness.ScriptIn(t, s.Node.DataDir(), "rmdir volumes/bad/data/1/log")
-	s.Must("backup", "schedule", "often", "-at", "* * * * *", "-drill-service", "bad")
+	s.ScheduleNow("often", "-drill-service", "bad")
 	s.Await("a scheduled drill to end the problem", func() bool {
 		problems, err := s.Node.API.Problems(t.Context(), "")
 		isOfDrill := func(r core.Risk) bool { return r.Code == core.ProblemDrillFailed }
@@ -124,9 +124,10 @@ func TestLastGoodBackupDoesNotExpire(t *testing.T) {
 		return last
 	}
 
-	s.Must("backup", "schedule", "often", "-at", "* * * * *", "-keep-last", "1", "-drill")
+	s.ScheduleNow("often", "-keep-last", "1", "-drill")
 	awaitDrill(core.DrillStarted)
 	harness.ScriptIn(t, s.Node.DataDir(), "cd volumes/db/data/1; rm log; mkdir log")
+	s.ScheduleNow("often", "-keep-last", "1", "-drill")
 	good := awaitDrill(core.DrillFailed).GoodBackup
 
 	s.Must("backup", "schedule", "often", "-at", "@yearly")

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
@@ -29,10 +30,9 @@ func TestStoryOfBackups(t *testing.T) {
 	s.backUp()
 
 	write("first")
-	s.Must("backup", "schedule", "often", "-at", "* * * * *", "-keep-last", "1")
-	s.awaitPrunes(1)
+	s.awaitScheduledBackup()
 	write("second")
-	s.awaitPrunes(2)
+	s.awaitScheduledBackup()
 	s.Must("backup", "schedule", "often", "-delete")
 
 	stored := harness.ScriptIn(t, t.TempDir(), fmt.Sprintf(`export RESTIC_REPOSITORY=%q RESTIC_PASSWORD_FILE=%q
@@ -51,13 +51,22 @@ func TestStoryOfBackups(t *testing.T) {
 	s.expect(1, "backup drill", "db: failed: task check: exited with status 1")
 }
 
-// awaitPrunes waits until so many scheduled backups have been made and pruned.
-func (s *site) awaitPrunes(count int) {
+// awaitScheduledBackup makes the schedule due, and waits until a backup has begun after that, and its prune has ended.
+func (s *site) awaitScheduledBackup() {
 	s.Helper()
-	s.Await(fmt.Sprint("the end of prune ", count), func() bool {
+	since := time.Now()
+	s.ScheduleNow("often", "-keep-last", "1")
+
+	s.Await("the end of a backup and its prune", func() bool {
 		jobs, err := s.Node.API.BackupJobs(s.Context(), client.List{})
 		harness.FailOn(s.T, err)
-		isOther := func(j core.BackupJobView) bool { return j.Action != core.BackupPrune || j.IsRunning() }
-		return len(slices.DeleteFunc(jobs.Items, isOther)) >= count
+		slices.SortFunc(jobs.Items, func(a, b core.BackupJobView) int { return a.Created.Compare(b.Created) })
+
+		backup := slices.IndexFunc(jobs.Items, func(j core.BackupJobView) bool {
+			return j.Action == core.BackupCreate && j.Created.After(since)
+		})
+		return backup >= 0 && slices.ContainsFunc(jobs.Items[backup:], func(j core.BackupJobView) bool {
+			return j.Action == core.BackupPrune && !j.IsRunning()
+		})
 	})
 }

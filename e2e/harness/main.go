@@ -63,6 +63,13 @@ func buildAndRun(m *testing.M) (err error) {
 		return err
 	}
 
+	// The runner of the long tests starts a process for each test, and decides itself what runs side by side.
+	if os.Getenv("INSTAR_TEST_SCHEDULED") != "" {
+		if err := unix.Flock(int(turn.Fd()), unix.LOCK_UN); err != nil {
+			return err
+		}
+	}
+
 	m.Run() // the program exits with its result
 	return nil
 }
@@ -114,6 +121,9 @@ func provide(dir string) error {
 
 	Built.Bin, Built.Shop = filepath.Join(dir, "bin"), filepath.Join(dir, "shop")
 	Built.Hello, Built.Market = filepath.Join(dir, "hello"), filepath.Join(dir, "market")
+	if err := provideZones(filepath.Join(dir, "zones")); err != nil {
+		return err
+	}
 	if err := node.Link(Built.Bin, filepath.Join(shared, "bin")); err != nil {
 		return err
 	}
