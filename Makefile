@@ -16,7 +16,7 @@ GOBENCH  = CGO_ENABLED=0 $(SCRATCH) $(GO) test -trimpath -run '^$$'
 TOUR     = $(addprefix ./cmd/,instard instar instar-compute-process instar-traffic-proxy instar-traffic-relay)
 
 .DEFAULT_GOAL := build
-.PHONY: help build scanner programs shop tour demo demo-disaster demo-patching test soak lint proto proto-released screenshots generate chaos simulate release release-snapshot package require-sdk tidy clean bench-fleet bench-haproxy bench-metrics bench-policy benchmarks-short
+.PHONY: help build scanner programs shop tour demo demo-disaster demo-patching test test-changed soak lint proto proto-released screenshots generate chaos simulate release release-snapshot package require-sdk tidy clean bench-fleet bench-haproxy bench-metrics bench-policy benchmarks-short
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z%-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -59,16 +59,19 @@ demo-disaster: ## a compose project loses two machines and then its site; compar
 demo-patching: programs scanner ## an advisory comes, and a shop that has the vulnerability is patched under load
 	$(RUN) ./e2e/demo -patching $(if $(KEEP),-keep)
 
-test: ## the short tests; installs what they need
-	$(SCRATCH) .ci/test
+test: ## the short tests; installs what they need. RACE=1: with the race detector, and the slow tests of packages
+	$(SCRATCH) .ci/test $(if $(RACE),-race)
 
-test-%: ## stories, race, modules or upgrade: what CI runs beside make test and make lint; host: the package on machines with systemd; debian: with the programs of Debian 13
+test-changed: ## long tests, first those of what has changed since the last release; begins none after BUDGET=20m; LIST=1 only prints their order
+	$(SCRATCH) .ci/soak long -changed -budget $(or $(BUDGET),20m) $(if $(LIST),-list)
+
+test-%: ## stories, upgrade or modules: what CI runs beside make test and make lint; host: the package on machines with systemd; debian: with the programs of Debian 13
 	$(SCRATCH) .ci/soak $*
 
-soak: ## the long tests, and every benchmark in short; PART=NAME: one part of them; FULL=1: all tests at full length, with the race detector
-	$(SCRATCH) .ci/soak $(or $(PART),$(if $(FULL),full debian benchmarks,all))
+soak: ## the long tests that have not passed on this commit; PART=NAME: a part or a test; BUDGET=1h; LIST=1; FULL=1: all tests, with the race detector
+	$(SCRATCH) .ci/soak $(if $(FULL),full,long -budget $(or $(BUDGET),0) $(if $(LIST),-list) $(PART))
 
-lint: ## the linters, apidiff and tsc over sources and configuration of all modules
+lint: ## the linters, apidiff and tsc over sources and configuration; ALL=1: also the modules that have not changed
 	$(SCRATCH) .ci/lint
 
 proto: ## the generated code of proto/, and docs/drivers/reference.md
@@ -152,7 +155,8 @@ package: ## Debian and RPM packages for this machine's processor alone, into dis
 require-sdk: ## after a change of sdk/ that is on main, and before a release: go.mod requires that sdk
 	packaging/require-sdk
 
-tidy: ## go mod tidy in every module
+tidy: ## gives all modules one version of the libraries that they share, and runs go mod tidy in each
+	.ci/versions
 	for module in $$(.ci/modules); do (cd "$$module" && $(CURDIR)/packaging/from-clone $(GO) mod tidy) || exit 1; done
 
 clean: ## removes what the other targets made

@@ -1,5 +1,5 @@
-// Package soak has the marks that give a test to `make soak` or `make test-race`. The program marks finds them in the
-// source, so a mark must stand in the test function itself.
+// Package soak has the marks that give a test to `make soak` or `make test RACE=1`. Package catalog finds them in
+// the source, so a mark must stand in the test function itself.
 package soak
 
 import (
@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// Mark says how a long test runs. Without one, `make soak` runs it with programs that are built as in a release.
+// Mark says how a long test runs. Without one, `make soak` and `make test-changed` run it with programs that are built
+// as in a release.
 type Mark int
 
 const (
@@ -35,12 +36,12 @@ func Only(t testing.TB, _ ...Mark) {
 // Again marks a test that `make test` runs in short, and `make soak` at full length.
 func Again(testing.TB, ...Mark) {}
 
-// Slow marks a test outside of the subjects of e2e that `make test` has no time for. `make test-race` runs it, for
+// Slow marks a test outside of the subjects of e2e that `make test` has no time for. `make test RACE=1` runs it, for
 // every change.
 func Slow(t testing.TB) {
 	t.Helper()
 	if testing.Short() && !hasRaceDetector() {
-		t.Skip("make test-race runs it")
+		t.Skip("make test RACE=1 runs it")
 	}
 }
 
