@@ -43,7 +43,7 @@ func TestCompletionCandidates(t *testing.T) {
 
 // The scripts of earlier versions run the typed words with one more flag.
 func TestCompletionOnlyReads(t *testing.T) {
-	soak.Slow(t)
+	soak.Only(t, soak.Sequential)
 	isolate(t)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet {

@@ -87,7 +87,7 @@ func sampleLine(name string, c *cli.Command, address string) []string {
 
 // Every command accepts -yes, and prints one document with -o json, whether it succeeds or fails.
 func TestEveryCommandPrintsOneDocument(t *testing.T) {
-	soak.Slow(t)
+	soak.Only(t, soak.Sequential)
 	for _, hasServices := range []bool{false, true} {
 		f := isolate(t)
 		if hasServices {

@@ -23,6 +23,9 @@ const (
 	Host
 	// Story tests show one promise of the README in about a minute. `make test-stories` runs them, for every change.
 	Story
+	// Sequential tests are slow, and do one thing after the other, so the race detector would only make them slower.
+	// `make test RACE=1` runs them without it, for every change.
+	Sequential
 )
 
 // Only marks a test that `make test` skips.
