@@ -40,7 +40,7 @@ var explainedBy = map[string]string{
 
 // Each fixture behaves as under Compose, or has a note about the difference, or its apply fails.
 func TestFixturesOfCompose(t *testing.T) {
-	soak.Only(t)
+	soak.Only(t, soak.Full) // `make soak` would owe it for ever
 	if *fixtures == "" {
 		t.Skip("it needs -fixtures, which are not a part of this repository")
 	}

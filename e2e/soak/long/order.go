@@ -76,10 +76,11 @@ func isNamedIn(file, source string) bool {
 	return strings.Contains(source, path.Base(file)+`"`) && strings.Contains(source, path.Base(path.Dir(file)))
 }
 
-// matches reports whether a pattern selects a job. It is a folder, or FOLDER/STEM for the files STEM_test.go, with *.
+// matches reports whether a pattern selects a job. It is a folder, FOLDER/TEST, or FOLDER/STEM for the files
+// STEM_test.go, which may have a *.
 func matches(pattern string, j job) bool {
 	isFile, _ := path.Match(pattern, j.folder+"/"+j.stem()) // a test checks the patterns
-	return pattern == j.folder || isFile
+	return pattern == j.folder || pattern == j.folder+"/"+j.test.Name || isFile
 }
 
 // sharesWord reports whether the name of a test or of its file has a word of a name such as snapshot_freeze.

@@ -66,8 +66,8 @@ func TestOrder(t *testing.T) {
 		first   string
 	}{
 		{[]change{{comparison}, {converter}}, "e2e/volumes/volume_verify_test.go"},
-		{[]change{{converter}, {comparison}}, "e2e/compose/beside"},
-		{[]change{{"CHANGELOG.md", "core/feature/volumes/DESIGN.md"}, {converter}}, "e2e/compose/beside"},
+		{[]change{{converter}, {comparison}}, "e2e/compose/beside_test.go"},
+		{[]change{{"CHANGELOG.md", "core/feature/volumes/DESIGN.md"}, {converter}}, "e2e/compose/beside_test.go"},
 		{[]change{{converter, "e2e/routes/firewalld_test.go"}}, "e2e/routes/firewalld_test.go"},
 		{[]change{{"core/node/volumes/mariadb.go"}}, "e2e/volumes/volume_mariadb_test.go"},
 	} {

@@ -76,7 +76,7 @@ var subjects = []subject{
 	{"cmd/instar/internal/deploy/", "e2e/rollouts e2e/compose e2e/guides"},
 	{
 		"cmd/instar/internal/deploy/compose cmd/instar/internal/deploy/project core/spec/overlay",
-		"e2e/compose/beside* e2e/compose e2e/guides/compose",
+		"e2e/compose/TestBesideCompose e2e/compose e2e/guides/compose",
 	},
 	{"core/deploy/environments/ core/node/links/", "e2e/environments e2e/compose/network"},
 	{"plugins/traffic/ core/decide/routeset/ core/internal/filters/", "e2e/routes e2e/environments/links*"},
