@@ -10,6 +10,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/pprof"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -86,7 +87,10 @@ func (n *Node) Write(ctx context.Context, w io.Writer) error {
 	}
 	for _, t := range n.Host.Figures() {
 		b.Text("logs/"+string(t.Kind)+"-"+t.Driver+"-"+t.Name+".log", func(w io.Writer) error {
-			return tailOf(w, t.Log, driverLogTail)
+			var tail strings.Builder
+			readErr := tailOf(&tail, t.Log, driverLogTail)
+			_, err := io.WriteString(w, t.Scrubber.Replace(tail.String()))
+			return errors.Join(readErr, err)
 		})
 	}
 	b.Text("goroutines.txt", func(w io.Writer) error { return pprof.Lookup("goroutine").WriteTo(w, 2) })

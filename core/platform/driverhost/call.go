@@ -60,7 +60,7 @@ func call[D, R any](
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	result, err = do(limited, s.driver.(D))
-	return result, t.scrubError(t.explain(ctx, s, addHint(s.desc.Workload, err), limit))
+	return result, t.scrubError(ctx, t.explain(ctx, s, addHint(s.desc.Workload, err), limit))
 }
 
 // run is like call, without a result.
@@ -87,7 +87,7 @@ func stream[D any](ctx context.Context, t *target, method string, do func(contex
 	if ctx.Err() == nil && s.ctx.Err() != nil {
 		return sdk.Unavailable(0, "%s: its process is being replaced", t.key)
 	}
-	return t.scrubError(t.explain(ctx, s, err, 0))
+	return t.scrubError(ctx, t.explain(ctx, s, err, 0))
 }
 
 // explain adds the target to errors of the process, which do not come from the driver itself.

@@ -53,19 +53,23 @@ func (c driverClient) Probe(ctx context.Context, report func(sdk.Health) error) 
 type computeClient struct{ driverClient }
 
 func (c *computeClient) Resolve(ctx context.Context, artifact sdk.Artifact) (sdk.Artifact, error) {
+	ctx = withRequest(ctx, artifact)
 	return call(ctx, c.t, "Resolve", bulkCall,
 		func(ctx context.Context, d sdk.Compute) (sdk.Artifact, error) { return d.Resolve(ctx, artifact) })
 }
 
 func (c *computeClient) Fetch(ctx context.Context, artifact sdk.Artifact, progress func(sdk.FetchProgress)) error {
+	ctx = withRequest(ctx, artifact)
 	return run(ctx, c.t, "Fetch", bulkCall, func(ctx context.Context, d sdk.Compute) error {
 		return d.Fetch(ctx, artifact, progress)
 	})
 }
 
 func (c *computeClient) Create(ctx context.Context, spec sdk.InstanceSpec) (sdk.Instance, error) {
-	return call(ctx, c.t, "Create", workCall,
+	ctx = withRequest(ctx, spec)
+	instance, err := call(ctx, c.t, "Create", workCall,
 		func(ctx context.Context, d sdk.Compute) (sdk.Instance, error) { return d.Create(ctx, c.fit(spec)) })
+	return c.t.scrubInstance(instance), err
 }
 
 func (c *computeClient) fit(spec sdk.InstanceSpec) sdk.InstanceSpec {
@@ -79,21 +83,30 @@ func (c *computeClient) Destroy(ctx context.Context, id string, grace time.Durat
 }
 
 func (c *computeClient) Inspect(ctx context.Context, id string) (sdk.Instance, error) {
-	return call(ctx, c.t, "Inspect", quickCall,
+	instance, err := call(ctx, c.t, "Inspect", quickCall,
 		func(ctx context.Context, d sdk.Compute) (sdk.Instance, error) { return d.Inspect(ctx, id) })
+	return c.t.scrubInstance(instance), err
 }
 
 func (c *computeClient) List(ctx context.Context, cluster string) ([]sdk.Instance, error) {
-	return call(ctx, c.t, "List", quickCall,
+	instances, err := call(ctx, c.t, "List", quickCall,
 		func(ctx context.Context, d sdk.Compute) ([]sdk.Instance, error) { return d.List(ctx, cluster) })
+	for i := range instances {
+		instances[i] = c.t.scrubInstance(instances[i])
+	}
+	return instances, err
 }
 
 func (c *computeClient) Watch(ctx context.Context, event func(sdk.Instance) error) error {
-	return stream(ctx, c.t, "Watch", func(ctx context.Context, d sdk.Compute) error { return d.Watch(ctx, event) })
+	return stream(ctx, c.t, "Watch", func(ctx context.Context, d sdk.Compute) error {
+		return d.Watch(ctx, func(instance sdk.Instance) error { return event(c.t.scrubInstance(instance)) })
+	})
 }
 
 func (c *computeClient) Logs(ctx context.Context, id string, opts sdk.LogOptions, line func(sdk.LogLine) error) error {
-	return stream(ctx, c.t, "Logs", func(ctx context.Context, d sdk.Compute) error { return d.Logs(ctx, id, opts, line) })
+	return stream(ctx, c.t, "Logs", func(ctx context.Context, d sdk.Compute) error {
+		return d.Logs(ctx, id, opts, c.t.scrubLines(line))
+	})
 }
 
 func (c *computeClient) Usage(ctx context.Context, interval time.Duration, report func([]sdk.Usage) error) error {
@@ -128,6 +141,7 @@ func (c *computeClient) ReadContent(ctx context.Context, digest string, w io.Wri
 func (c *computeClient) FindEvidence(
 	ctx context.Context, artifact sdk.Artifact, kinds []sdk.EvidenceKind, found func(sdk.Evidence) error,
 ) error {
+	ctx = withRequest(ctx, artifact)
 	return run(ctx, c.t, "FindEvidence", workCall, func(ctx context.Context, d sdk.EvidenceFinder) error {
 		return d.FindEvidence(ctx, artifact, kinds, found)
 	})
@@ -142,12 +156,14 @@ func (c *computeClient) Attach(
 }
 
 func (c *computeClient) ListVersions(ctx context.Context, source string) ([]string, error) {
+	ctx = withRequest(ctx, source)
 	return call(ctx, c.t, "ListVersions", workCall, func(ctx context.Context, d sdk.VersionLister) ([]string, error) {
 		return d.ListVersions(ctx, source)
 	})
 }
 
 func (c *computeClient) CheckWorkload(ctx context.Context, spec sdk.InstanceSpec) error {
+	ctx = withRequest(ctx, spec)
 	return run(ctx, c.t, "CheckWorkload", quickCall, func(ctx context.Context, d sdk.WorkloadChecker) error {
 		return d.CheckWorkload(ctx, c.fit(spec))
 	})
@@ -156,19 +172,24 @@ func (c *computeClient) CheckWorkload(ctx context.Context, spec sdk.InstanceSpec
 func (c *computeClient) RunHealthCommand(
 	ctx context.Context, spec sdk.InstanceSpec, timeout time.Duration,
 ) (sdk.HealthResult, error) {
+	ctx = withRequest(ctx, spec)
 	return call(ctx, c.t, "RunHealthCommand", timeout+quickCall,
 		func(ctx context.Context, d sdk.HealthCommander) (sdk.HealthResult, error) {
-			return d.RunHealthCommand(ctx, c.fit(spec), timeout)
+			result, err := d.RunHealthCommand(ctx, c.fit(spec), timeout)
+			result.Failure = c.t.scrubAnswer(ctx, result.Failure)
+			return result, err
 		})
 }
 
 func (c *computeClient) DescribeImage(ctx context.Context, artifact sdk.Artifact) (sdk.Image, error) {
+	ctx = withRequest(ctx, artifact)
 	return call(ctx, c.t, "DescribeImage", workCall, func(ctx context.Context, d sdk.ImageDescriber) (sdk.Image, error) {
 		return d.DescribeImage(ctx, artifact)
 	})
 }
 
 func (c *computeClient) FindVolume(ctx context.Context, query sdk.VolumeQuery) (sdk.FoundVolume, error) {
+	ctx = withRequest(ctx, query)
 	return call(ctx, c.t, "FindVolume", quickCall,
 		func(ctx context.Context, d sdk.VolumeFinder) (sdk.FoundVolume, error) {
 			return d.FindVolume(ctx, query)
@@ -178,6 +199,7 @@ func (c *computeClient) FindVolume(ctx context.Context, query sdk.VolumeQuery) (
 func (c *computeClient) Exec(
 	ctx context.Context, req sdk.ExecRequest, in <-chan sdk.TerminalInput, stdout, stderr io.Writer,
 ) (code int, err error) {
+	ctx = withRequest(ctx, req)
 	err = stream(ctx, c.t, "Exec", func(ctx context.Context, d sdk.Executor) (err error) {
 		code, err = d.Exec(ctx, req, in, stdout, stderr)
 		return err
@@ -186,20 +208,24 @@ func (c *computeClient) Exec(
 }
 
 func (c *computeClient) FindObstacle(ctx context.Context, spec sdk.InstanceSpec) (string, error) {
+	ctx = withRequest(ctx, spec)
 	return call(ctx, c.t, "FindObstacle", quickCall,
 		func(ctx context.Context, d sdk.ObstacleFinder) (string, error) {
-			return d.FindObstacle(ctx, c.fit(spec))
+			obstacle, err := d.FindObstacle(ctx, c.fit(spec))
+			return c.t.scrubAnswer(ctx, obstacle), err
 		})
 }
 
 type trafficClient struct{ driverClient }
 
 func (c *trafficClient) CheckRoute(ctx context.Context, route sdk.Route) error {
+	ctx = withRequest(ctx, route)
 	return run(ctx, c.t, "CheckRoute", quickCall,
 		func(ctx context.Context, d sdk.RouteChecker) error { return d.CheckRoute(ctx, route) })
 }
 
 func (c *trafficClient) Apply(ctx context.Context, route sdk.Route) error {
+	ctx = withRequest(ctx, route)
 	return run(ctx, c.t, "Apply", quickCall, func(ctx context.Context, d sdk.Traffic) error {
 		route.Config = c.t.fitWorkload(route.Config)
 		return d.Apply(ctx, route)
@@ -207,8 +233,10 @@ func (c *trafficClient) Apply(ctx context.Context, route sdk.Route) error {
 }
 
 func (c *trafficClient) Observe(ctx context.Context, route string) (sdk.Observation, error) {
-	return call(ctx, c.t, "Observe", quickCall,
+	observed, err := call(ctx, c.t, "Observe", quickCall,
 		func(ctx context.Context, d sdk.Traffic) (sdk.Observation, error) { return d.Observe(ctx, route) })
+	c.t.scrubDrift(observed.Drift)
+	return observed, err
 }
 
 func (c *trafficClient) List(ctx context.Context) ([]string, error) {
@@ -245,6 +273,7 @@ func (c *trafficClient) CountLatencies(ctx context.Context, route string) ([]sdk
 type metricsClient struct{ driverClient }
 
 func (c *metricsClient) Query(ctx context.Context, q sdk.Query) (sdk.Result, error) {
+	ctx = withRequest(ctx, q)
 	return call(ctx, c.t, "Query", quickCall,
 		func(ctx context.Context, d sdk.Metrics) (sdk.Result, error) { return d.Query(ctx, q) })
 }

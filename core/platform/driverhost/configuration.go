@@ -90,7 +90,7 @@ func (t *target) send(ctx context.Context, s *session, config json.RawMessage) e
 	t.noteSecrets(s, fitted)
 	err := description.Check(s.desc.Target, fitted) // a careless driver would ignore a misspelled restriction
 	if err == nil {
-		err = s.configure(ctx, t.request(fitted))
+		err = t.scrubError(ctx, s.configure(ctx, t.request(fitted)))
 		if err == nil {
 			t.keepAccepted(config)
 		}

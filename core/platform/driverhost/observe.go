@@ -3,10 +3,10 @@ package driverhost
 import (
 	"context"
 	"errors"
-	"path/filepath"
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/scrub"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -47,6 +47,8 @@ type TargetFigures struct {
 	Launches uint64 // number of started processes, without reconnected ones
 	Failures uint64 // number of processes that ended, hung or did not start
 	Log      string // file with the standard error of the process
+	// Scrubber removes the target's credentials from that file.
+	Scrubber *scrub.Scrubber `json:"-"`
 }
 
 // Figures returns all targets, sorted by kind, driver and name.
@@ -57,7 +59,9 @@ func (h *Host) Figures() []TargetFigures {
 	out := make([]TargetFigures, len(list))
 	for i, t := range list {
 		t.mu.Lock()
-		out[i] = TargetFigures{Target: t.status, Launches: t.launches, Failures: t.failures, Log: filepath.Join(t.dir, "log")}
+		out[i] = TargetFigures{
+			Target: t.status, Launches: t.launches, Failures: t.failures, Log: t.logPath(), Scrubber: t.scrubber.Load(),
+		}
 		t.mu.Unlock()
 	}
 	return out

@@ -29,7 +29,7 @@ func TestRefusalOfAVendorGetsAHintAndLosesCredentials(t *testing.T) {
 	vm.noteSecrets(&session{}, json.RawMessage(`{"token":"hunter22"}`))
 	schema := sdk.Schema{{Name: "sizes", AllowedBy: "allowed_sizes"}}
 
-	err := vm.scrubError(addHint(schema, sdk.InvalidConfig("sizes[0]", "hunter22 lacks it in allowed_sizes")))
+	err := vm.scrubError(t.Context(), addHint(schema, sdk.InvalidConfig("sizes[0]", "hunter22 lacks it in allowed_sizes")))
 	isClean := strings.HasPrefix(err.Error(), "sizes[0]: (masked) lacks") && sdk.CodeOf(err) == sdk.CodeInvalidConfig
 	if !isClean || !strings.HasSuffix(err.Error(), `compute "vm" "eu" { allowed_sizes = ["VALUE"] }`) {
 		t.Error(err)

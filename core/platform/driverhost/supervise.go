@@ -50,7 +50,7 @@ func (t *target) supervise(ctx context.Context) {
 			wait = pause.next()
 		}
 		t.count(&t.failures)
-		t.log.Error("driver is down", "error", sentence(err), "next_attempt", wait.Round(time.Millisecond))
+		t.log.Error("driver is down", "error", t.scrub(sentence(err)), "next_attempt", wait.Round(time.Millisecond))
 		t.setStatus(func(s *core.Target) { s.Healthy, s.Reason = false, sentence(err) })
 		again = time.After(wait)
 	}
@@ -226,7 +226,7 @@ func (t *target) refreshAny(s *session) {
 	defer t.tellRepairs(s)
 	t.setStatus(func(st *core.Target) {
 		// Read the state under the lock. Two goroutines publish it, and an older state must not replace a newer one.
-		health := s.state()
+		health := t.scrubHealth(s.state())
 		st.Version, st.Scope = s.desc.Version, core.Scope(s.desc.Scope)
 		st.Healthy, st.Reason = health.Healthy, health.Reason
 		st.Capacity = core.Resources{CPU: health.Capacity.CPU, Memory: health.Capacity.Memory}
@@ -238,7 +238,7 @@ func (t *target) refreshAny(s *session) {
 			Split: health.Attributes[sdk.UnsupportedSplit], Counts: health.Attributes[sdk.UnsupportedCounts],
 			Freeze: health.Attributes[sdk.UnsupportedFreeze], Scan: health.Attributes[sdk.UnsupportedScan],
 			Locks: health.Attributes[sdk.UnsupportedLocks], Projects: health.Attributes[sdk.UnsupportedProjects],
-			Usage: health.Attributes[sdk.UnsupportedUsage], Secrets: t.scrub(health.Attributes[sdk.UnsupportedSecrets]),
+			Usage: health.Attributes[sdk.UnsupportedUsage], Secrets: health.Attributes[sdk.UnsupportedSecrets],
 			Loopback: whyNoLoopback(&s.desc, health, t.config),
 		}
 		st.Unmounted = health.Attributes[sdk.Unmounted]

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,6 +13,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/nodesettings"
+	"github.com/instarhq/instar/core/platform/scrub"
 )
 
 // target is a configured driver with its process. Its directory has
@@ -31,8 +32,9 @@ type target struct {
 	log  hclog.Logger
 	wake chan struct{} // receives a value when there is a new configuration
 
-	upgrade  upgradePlan                      // used only by supervise
-	scrubber atomic.Pointer[strings.Replacer] // of the last configuration that a process got
+	upgrade  upgradePlan                    // used only by supervise
+	scrubber atomic.Pointer[scrub.Scrubber] // of secrets
+	secrets  nodesettings.Values            // of each configuration that a process may have; used only by supervise
 
 	mu      sync.Mutex
 	config  json.RawMessage

@@ -58,7 +58,8 @@ func (t *target) upgraded(ctx context.Context, s *session) (*session, error) {
 		wait *= 10 // every attempt interrupts the calls of the driver
 	}
 	t.upgrade.next = time.Now().Add(wait)
-	t.log.Error("the driver's binary has changed, and cannot take over", "error", sentence(err), "next_attempt", wait)
+	t.log.Error("the driver's binary has changed, and cannot take over", "error", t.scrub(sentence(err)),
+		"next_attempt", wait)
 	if next == nil {
 		return s, err
 	}

@@ -12,10 +12,11 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/scrub"
 )
 
 // Masked stands for what may be a credential.
-const Masked = "(masked)"
+const Masked = scrub.Masked
 
 // The log is kept for ever, and not every driver marks its credentials as sensitive. So names and forms count, too.
 var (

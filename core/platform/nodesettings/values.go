@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/instarhq/instar/core"
@@ -77,19 +76,4 @@ func (all Values) Secrets(drivers []core.Driver) (secrets []string) {
 	}
 	slices.SortFunc(secrets, func(a, b string) int { return cmp.Or(len(b)-len(a), strings.Compare(a, b)) })
 	return slices.Compact(secrets)
-}
-
-// shortestSecret is the least length of what a Scrubber replaces. Shorter texts are in every message.
-const shortestSecret = 6
-
-// Scrubber masks the credentials of the values in other texts, such as the error of a driver.
-func (all Values) Scrubber(drivers []core.Driver) *strings.Replacer {
-	var pairs []string
-	for _, secret := range all.Secrets(drivers) {
-		if len(secret) >= shortestSecret {
-			quoted := strconv.Quote(secret)
-			pairs = append(pairs, secret, Masked, quoted[1:len(quoted)-1], Masked)
-		}
-	}
-	return strings.NewReplacer(pairs...)
 }
