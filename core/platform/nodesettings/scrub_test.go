@@ -96,7 +96,8 @@ func TestNoPieceOfAPasswordStaysInAMessage(t *testing.T) {
 				config, _ = json.Marshal(map[string]map[string]string{place.attribute: {place.key: value}})
 			}
 			scrubber := OfTarget(core.DriverCompute, "d", config).Scrubber([]core.Driver{{
-				Kind: core.DriverCompute, Name: "d", Target: []core.Attribute{{Name: place.attribute, Sensitive: place.isSensitive}},
+				Kind: core.DriverCompute, Name: "d",
+				Target: []core.Attribute{{Name: place.attribute, Sensitive: place.isSensitive}},
 			}})
 
 			for _, quoted := range quotations(r, value, password) {
@@ -122,7 +123,8 @@ func TestNoPieceOfAPasswordStaysInAMessage(t *testing.T) {
 
 func TestMessagesKeepWhatIsNoPassword(t *testing.T) {
 	const config = `{"modules":["git::ssh://git@git.example.com/infra"],"env":{"TF_IN_AUTOMATION":"1","HOME":"/var/lib/tf",
-		"AWS_REGION":"eu-central-1","TOKEN":"hvs4Xk9Qw2Lm7Zp1Rt5Vb8Nc"},"backend":{"type":"pg","key":"instar/terraform.tfstate",
+		"AWS_REGION":"eu-central-1","TOKEN":"hvs4Xk9Qw2Lm7Zp1Rt5Vb8Nc"},
+		"backend":{"type":"pg","key":"instar/terraform.tfstate",
 		"conn_str":"host=db user=tf password=a kiwi/7 sslmode=disable"}}`
 	scrubber := OfTarget(core.DriverCompute, "d", json.RawMessage(config)).Scrubber([]core.Driver{{
 		Kind: core.DriverCompute, Name: "d",
