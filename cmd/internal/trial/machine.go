@@ -8,9 +8,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
+	"github.com/instarhq/instar/cmd/internal/rewrite"
 	"github.com/instarhq/instar/core/platform/nodesettings"
 	"github.com/instarhq/instar/sdk/kit/durable"
 	"github.com/instarhq/instar/sdk/kit/retry"
@@ -77,6 +79,9 @@ func (m Machine) Begin(t Trial) error {
 				return err
 			}
 		}
+		if err := m.noteMode(&t); err != nil {
+			return err
+		}
 		if err := m.Guard(t.ID); err != nil {
 			return err
 		}
@@ -89,41 +94,60 @@ func (m Machine) Begin(t Trial) error {
 			return err
 		}
 
-		if err := m.start(&t); err != nil {
+		if err := m.install(&t); err != nil {
+			return errors.Join(err, m.abandon(state))
+		}
+		if err := m.Restart(); err != nil {
 			return errors.Join(err, m.undo(state, "instard did not start"))
 		}
 		return nil
 	})
 }
 
-func (m Machine) start(t *Trial) error {
-	if err := nodesettings.In(t.DataDir).Announce(t.After, t.User, t.Reason); err != nil {
-		return err
-	}
-	if err := m.replace(t.After); err != nil {
-		return err
-	}
-	return m.Restart()
-}
+// othersBits are the permissions of the users that are neither the owner nor in the group.
+const othersBits fs.FileMode = 0o007
 
-// replace writes the configuration. It keeps a symbolic link, the owner and the group. Other users lose their access.
-func (m Machine) replace(content []byte) error {
-	path, err := filepath.EvalSymlinks(m.Config)
-	if errors.Is(err, fs.ErrNotExist) {
-		return durable.WriteFile(m.Config, content, 0o600)
-	}
+// noteMode sets the Mode of a trial that takes the access of other users away.
+func (m Machine) noteMode(t *Trial) error {
+	info, err := os.Stat(m.Config)
 	if err != nil {
 		return err
 	}
-
-	var old syscall.Stat_t
-	if err := syscall.Stat(path, &old); err != nil {
-		return fmt.Errorf("%s: %w", path, err)
+	if !t.KeepsReaders && info.Mode()&othersBits != 0 {
+		t.Mode = info.Mode()
 	}
-	if err := durable.WriteFile(path, content, fs.FileMode(old.Mode)&0o660); err != nil {
+	return nil
+}
+
+// install writes the new file of a trial.
+func (m Machine) install(t *Trial) error {
+	if err := nodesettings.In(t.DataDir).Announce(t.After, t.User, t.Reason); err != nil {
 		return err
 	}
-	return os.Chown(path, int(old.Uid), int(old.Gid))
+
+	if t.Mode != 0 {
+		if err := os.Chmod(m.Config, t.Mode&^othersBits); err != nil {
+			return m.explain(err)
+		}
+	}
+	return m.explain(rewrite.File(m.Config, t.After, 0o600))
+}
+
+// explain names the usual reasons why root cannot write the file.
+func (m Machine) explain(err error) error {
+	isProtected := slices.ContainsFunc([]error{syscall.EPERM, syscall.EROFS, syscall.EBUSY}, func(refusal error) bool {
+		return errors.Is(err, refusal)
+	})
+	if isProtected {
+		return fmt.Errorf("%s is write-protected; see lsattr and findmnt -T for it: %w", m.Config, err)
+	}
+	return err
+}
+
+// abandon ends a trial whose file could not be written. instard has not read it, and so need not restart.
+func (m Machine) abandon(state *State) error {
+	m.Restart = func() error { return nil }
+	return m.undo(state, "the file could not be written")
 }
 
 // Confirm makes the change of a trial permanent.
@@ -170,14 +194,23 @@ func (m Machine) undo(state *State, why string) error {
 	// These only keep records. A full disk under the data directory must not keep the old file from returning.
 	kept := nodesettings.In(t.DataDir)
 	_ = kept.Announce(t.Before, t.User, "undone: "+why)
-	if current, err := os.ReadFile(m.Config); err == nil && !bytes.Equal(current, t.Before) {
+	current, err := os.ReadFile(m.Config)
+	isOld := err == nil && bytes.Equal(current, t.Before)
+	if err == nil && !isOld {
 		_ = durable.WriteFile(m.Config+undoneSuffix, current, 0o600)
 		_ = kept.Forget(t.After)
 	}
 
-	if err := m.replace(t.Before); err != nil {
-		return err
+	// The old file may be write-protected. A trial that stayed open for that would later undo an edit by hand.
+	if !isOld {
+		if err := rewrite.File(m.Config, t.Before, 0o600); err != nil {
+			return m.explain(err)
+		}
 	}
+	if t.Mode != 0 {
+		_ = os.Chmod(m.Config, t.Mode) // fewer readers are no reason to keep the trial open
+	}
+
 	restarted := m.Restart()
 	state.Open = nil
 	return errors.Join(restarted, m.save(state))

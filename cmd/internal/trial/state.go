@@ -2,7 +2,10 @@
 // is confirmed in time. instard runs trials. The client only reads their state, over ssh.
 package trial
 
-import "time"
+import (
+	"io/fs"
+	"time"
+)
 
 // The suffixes of the files beside the configuration. Only root can read them, because they may have credentials.
 const (
@@ -45,6 +48,8 @@ type Request struct {
 	Reverts bool          `json:"reverts,omitempty"` // it takes the last change back
 	Timeout time.Duration `json:"timeout"`
 	Reason  string        `json:"reason,omitempty"`
+	// KeepsReaders: After has no new credential. Otherwise other users than the owner and the group lose their access.
+	KeepsReaders bool `json:"keeps_readers,omitempty"`
 }
 
 // Trial is a change that is not confirmed yet.
@@ -53,10 +58,14 @@ type Trial struct {
 	User    string `json:"user"`
 	Boot    string `json:"boot"`
 	DataDir string `json:"data_dir"`
+	// Mode is that of the old file, if the trial changes it.
+	Mode fs.FileMode `json:"mode,omitempty"`
 }
 
 // Problem is a reason why a machine refuses a file.
 type Problem struct {
 	Line    int    `json:"line,omitempty"` // 0: unknown
 	Message string `json:"message"`
+	// Setting is the path of the block or attribute that would keep a service from starting, such as "volumes".
+	Setting string `json:"setting,omitempty"`
 }

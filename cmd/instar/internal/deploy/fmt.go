@@ -12,8 +12,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/cmd/internal/rewrite"
 	"github.com/instarhq/instar/core/spec"
-	"github.com/instarhq/instar/sdk/kit/durable"
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
@@ -89,5 +89,5 @@ func rewriteText(path string, text []byte) error {
 	if mark := []byte("\uFEFF"); bytes.HasPrefix(old, mark) {
 		text = append(mark, text...)
 	}
-	return durable.WriteFile(path, text, info.Mode().Perm())
+	return rewrite.File(path, text, info.Mode().Perm())
 }
