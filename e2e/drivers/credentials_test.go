@@ -1,0 +1,115 @@
+package drivers
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/e2e/harness"
+	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/soak"
+	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
+)
+
+// pieceMark is in each word of a password, and in nothing else: ids, digests and base64 have only ASCII.
+const pieceMark = "ж"
+
+// drawPassword returns a password whose first two words have a separator between them. No program can read a host or
+// a port from it.
+func drawPassword(r *rand.Rand, separator string) string {
+	const punctuation = " !&()*+,-./;<>^_|~"
+	word := func() string { return fmt.Sprintf("%s%c%d", pieceMark, 'a'+r.IntN(26), r.IntN(1000)) }
+
+	password := word() + separator + word()
+	for range r.IntN(3) {
+		password += string(punctuation[r.IntN(len(punctuation))]) + word()
+	}
+	return password
+}
+
+// carelessModule prints a password as a script does that forgets the quotes, and fails.
+const carelessModule = `
+resource "terraform_data" "login" {
+  provisioner "local-exec" { command = "set -f; printf 'unknown argument %s\\n' $PASSWORD; exit 1" }
+}
+`
+
+// carelessHelper is a credential helper that does the same.
+const carelessHelper = "#!/bin/sh\nset -f; printf 'unknown argument %s; ' $PASSWORD; exit 1\n"
+
+func TestNoPieceOfACredentialLeavesItsNode(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	tofu, closed, dir := harness.DevelopmentTool(t, "tofu"), need.ClosedPort(t), t.TempDir()
+	write := func(name, text string) string {
+		path := filepath.Join(dir, name)
+		harness.FailOn(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		harness.FailOn(t, os.WriteFile(path, []byte(text), 0o700))
+		return path
+	}
+	module := filepath.Dir(write("module/main.tf", carelessModule))
+	helpers := filepath.Dir(write("bin/docker-credential-careless", carelessHelper))
+	registries := write("registries.json", `{"credsStore":"careless"}`)
+
+	engine, err := dockertest.StartSparing(context.Background(), "--iptables=false")
+	dockertest.Need(t, err)
+	t.Cleanup(func() { harness.FailOn(t, engine.Stop()) })
+
+	r := rand.New(rand.NewPCG(1, 2))
+	host, port, _ := strings.Cut(closed, ":")
+	terraform := func(name, attribute string) string {
+		return fmt.Sprintf("compute \"terraform\" %q {\nbinary = %q\nmodules = [%q]\n%s\n}\n", name, tofu, module, attribute)
+	}
+	backend := func(name, connection string) string {
+		return terraform(name, fmt.Sprintf(`backend = { type = "pg", conn_str = %q }`, connection))
+	}
+	config := write("instard.hcl",
+		backend("url", "postgres://tf:"+drawPassword(r, "/")+"@"+closed+"/states")+
+			backend("pairs", fmt.Sprintf("host=%s port=%s password=%s dbname=tfdb", host, port, drawPassword(r, " ")))+
+			terraform("local", fmt.Sprintf("env = { PASSWORD = %q }", drawPassword(r, " ")))+
+			fmt.Sprintf("compute \"docker\" \"local\" {\nendpoint = %q\nregistry_config = %q\n"+
+				"registry_environment = { PATH = %q, PASSWORD = %q }\n}\n",
+				engine.Endpoint, registries, helpers, drawPassword(r, " ")))
+	c := harness.StartCluster(t, node.Options{Config: config}, func(string) {})
+
+	c.Await("both backends have refused their connection strings", func() bool {
+		nodes, err := c.Node.API.Nodes(c.Context(), client.List{})
+		isRefused := func(t core.Target) bool { return strings.Contains(t.Reason, "the backend of the states") }
+		return err == nil && len(nodes.Items) == 1 &&
+			len(slices.DeleteFunc(nodes.Items[0].Targets, func(t core.Target) bool { return !isRefused(t) })) == 2
+	})
+
+	var outputs strings.Builder
+	for driver, source := range map[string]string{"terraform": module, "docker": closed + "/web:1"} {
+		declaration := fmt.Sprintf("service %q {\nartifact { source = %q }\ncompute %q { target = \"local\" }\n}",
+			driver, source, driver)
+		_, out := c.Instar("apply", "-yes", harness.Declare(t, declaration))
+		c.MustContain(out, "unknown argument")
+		outputs.WriteString(out)
+	}
+
+	for _, command := range []string{
+		"status", "events", "node show n1", "node show n1 -settings", "driver list", "audit list", "logs terraform",
+	} {
+		_, out := c.Instar(strings.Fields(command + " -o json")...)
+		outputs.WriteString(out)
+	}
+	out := filepath.Dir(write("out/commands", outputs.String()))
+	c.Must("audit", "export", out+"/export")
+	c.Must("debug", "-o", out+"/debug.tar.gz")
+
+	found := harness.ScriptIn(t, out, fmt.Sprintf(`tar -xzf debug.tar.gz && rm debug.tar.gz */heap.pprof
+		grep -rq 'the backend of the states' */logs/instard.log
+		grep -raoE '.{0,60}(%s[a-z][0-9]|\\u0436|%%D0%%B6).{0,20}' . || true`, pieceMark))
+	if strings.TrimSpace(found) != "" {
+		t.Errorf("pieces of passwords have left the configuration:\n%s", found)
+	}
+}
