@@ -99,6 +99,7 @@ var subjects = []subject{
 
 	// Drivers.
 	{"core/platform/driverhost/ core/node/artifacts/", "e2e/drivers"},
+	{"core/platform/scrub/", "e2e/drivers/credentials e2e/drivers/settings e2e/drivers/vendor*"},
 	{"sdk/", "plugins/metrics plugins/libvirt plugins/ec2 plugins/kubernetes e2e/drivers e2e/guides/driver*"},
 	{"sdk/scan/", "plugins/scanner"},
 	{"cmd/instar/internal/driver/ examples/driver-", "e2e/guides/driver* e2e/drivers/vendor*"},

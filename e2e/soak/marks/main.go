@@ -1,8 +1,8 @@
 // Command marks reads the marks of package soak in the tests of some folders: marks FOLDER…
 //
 // It prints lines of three words: a kind of run, a folder, and a pattern for `go test -run`. The kinds are plain,
-// raced, upgrade, story, sequential, host and full.
-// A folder that has tests for `make test` also gets a line of the kind short.
+// raced, upgrade, story, sequential, host and full. A folder that has tests for `make test` also gets a line of the
+// kind short.
 package main
 
 import (
