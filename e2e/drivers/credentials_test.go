@@ -48,7 +48,12 @@ const carelessHelper = "#!/bin/sh\nset -f; printf 'unknown argument %s; ' $PASSW
 func TestNoPieceOfACredentialLeavesItsNode(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
-	tofu, closed, dir := harness.DevelopmentTool(t, "tofu"), need.ClosedPort(t), t.TempDir()
+	tofu, closed := harness.DevelopmentTool(t, "tofu"), need.ClosedPort(t)
+
+	// The name of this test in a path would look like a token.
+	dir, err := node.TempDir()
+	harness.FailOn(t, err)
+	t.Cleanup(func() { harness.FailOn(t, os.RemoveAll(dir)) })
 	write := func(name, text string) string {
 		path := filepath.Join(dir, name)
 		harness.FailOn(t, os.MkdirAll(filepath.Dir(path), 0o700))
@@ -76,9 +81,8 @@ func TestNoPieceOfACredentialLeavesItsNode(t *testing.T) {
 			backend("pairs", fmt.Sprintf("host=%s port=%s password=%s dbname=tfdb", host, port, drawPassword(r, " ")))+
 			terraform("local", fmt.Sprintf("env = { PASSWORD = %q }", drawPassword(r, " ")))+
 			fmt.Sprintf("compute \"docker\" \"local\" {\nendpoint = %q\nregistry_config = %q\n"+
-				"registry_environment = { PATH = %q, PASSWORD = %q }\n}\n",
-				engine.Endpoint, registries, helpers, drawPassword(r, " ")))
-	c := harness.StartCluster(t, node.Options{Config: config}, func(string) {})
+				"registry_environment = { PASSWORD = %q }\n}\n", engine.Endpoint, registries, drawPassword(r, " ")))
+	c := startWithBrokenBackends(t, dir, config, helpers)
 
 	c.Await("both backends have refused their connection strings", func() bool {
 		nodes, err := c.Node.API.Nodes(c.Context(), client.List{})
@@ -87,14 +91,16 @@ func TestNoPieceOfACredentialLeavesItsNode(t *testing.T) {
 			len(slices.DeleteFunc(nodes.Items[0].Targets, func(t core.Target) bool { return !isRefused(t) })) == 2
 	})
 
-	var outputs strings.Builder
-	for driver, source := range map[string]string{"terraform": module, "docker": closed + "/web:1"} {
-		declaration := fmt.Sprintf("service %q {\nartifact { source = %q }\ncompute %q { target = \"local\" }\n}",
-			driver, source, driver)
-		_, out := c.Instar("apply", "-yes", harness.Declare(t, declaration))
-		c.MustContain(out, "unknown argument")
-		outputs.WriteString(out)
+	declare := func(driver, source string) string {
+		return harness.Declare(t, fmt.Sprintf("service %q {\nartifact { source = %q }\ncompute %q { target = \"local\" }\n}",
+			driver, source, driver))
 	}
+	c.Must("apply", "-yes", "-detach", declare("terraform", module))
+	c.AwaitOutput("unknown argument", "events")
+
+	var outputs strings.Builder
+	outputs.WriteString(c.MustFail("apply", "-yes", declare("docker", closed+"/web:1")))
+	c.MustContain(outputs.String(), "docker-credential-careless get")
 
 	for _, command := range []string{
 		"status", "events", "node show n1", "node show n1 -settings", "driver list", "audit list", "logs terraform",
@@ -106,10 +112,35 @@ func TestNoPieceOfACredentialLeavesItsNode(t *testing.T) {
 	c.Must("audit", "export", out+"/export")
 	c.Must("debug", "-o", out+"/debug.tar.gz")
 
-	found := harness.ScriptIn(t, out, fmt.Sprintf(`tar -xzf debug.tar.gz && rm debug.tar.gz */heap.pprof
+	found := harness.ScriptIn(t, out, fmt.Sprintf(`tar -xmzf debug.tar.gz && rm debug.tar.gz */heap.pprof
 		grep -rq 'the backend of the states' */logs/instard.log
 		grep -raoE '.{0,60}(%s[a-z][0-9]|\\u0436|%%D0%%B6).{0,20}' . || true`, pieceMark))
 	if strings.TrimSpace(found) != "" {
 		t.Errorf("pieces of passwords have left the configuration:\n%s", found)
 	}
+}
+
+// startWithBrokenBackends starts a node that finds programs in the folder bin. Its teardown must fail on the backends,
+// without a piece of their passwords.
+func startWithBrokenBackends(t *testing.T, dir, config, bin string) *harness.Cluster {
+	t.Helper()
+	n, err := node.New(node.Options{
+		Bin: harness.Built.Bin, DataDir: filepath.Join(dir, "d"), Config: config,
+		Wrap: func(command []string) []string {
+			return append([]string{"env", "PATH=" + bin + ":" + os.Getenv("PATH")}, command...)
+		},
+	})
+	harness.FailOn(t, err)
+
+	t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), harness.Patience)
+		defer cancel()
+		said := fmt.Sprint(n.Teardown(ctx))
+		if !strings.Contains(said, "the backend of the states") || strings.Contains(said, pieceMark) {
+			t.Errorf("the teardown says: %s", said)
+		}
+		node.KeepLogs(t, n)
+	})
+	harness.FailOn(t, n.Start(t.Context()))
+	return &harness.Cluster{T: t, Node: n, Dir: dir}
 }
