@@ -42,11 +42,11 @@ func TestComposeProjectsOfEarlierVersions(t *testing.T) {
 					{{index .Config.Labels "instar.node"}} {{range .Mounts}}{{if .RW}}{{.Source}}{{end}}{{end}}'`)
 		}
 		before := describeDB()
-		_, plan := c.Instar("plan", filepath.Join(dir, "shop/compose.yaml"))
+		code, plan := c.Instar("plan", filepath.Join(dir, "shop/compose.yaml"))
 		if strings.Contains(t.Name(), releaseOfLevel11) { // the plan shows each correction of the converter since then
 			c.MustContain(plan, strings.Fields(before)[0], "in_order", "keep_unhealthy", "response_timeout", "shop-db-1")
-		} else {
-			c.MustContain(plan, "nothing to change")
+		} else if code != 0 {
+			t.Errorf("the same file is a change:\n%s", plan)
 		}
 
 		c.Must("apply", "-yes", "-var", "RELEASE=2", filepath.Join(dir, "shop/compose.yaml"))

@@ -102,8 +102,8 @@ func TestNoPieceOfAPasswordStaysInAMessage(t *testing.T) {
 
 			for _, quoted := range quotations(r, value, password) {
 				got := scrubber.Replace("cannot use " + quoted + " here")
-				hasPiece := strings.ContainsAny(got, passwordLetters) || strings.Contains(got, `\u04`) ||
-					strings.Contains(got, "%D0") || strings.Contains(got, "%D1")
+				hasEscape := strings.Contains(got, `\u04`) || strings.Contains(got, "%D0") || strings.Contains(got, "%D1")
+				hasPiece := hasEscape || strings.ContainsAny(got, passwordLetters)
 				if hasPiece || !strings.HasPrefix(got, "cannot use ") {
 					t.Errorf("of %s, the quotation %s becomes: %s", config, quoted, got)
 				}
