@@ -70,7 +70,8 @@ func Start(ctx context.Context, options Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	return n, n.Start(ctx)
+	err = n.Start(ctx)
+	return n, err
 }
 
 // DataDir returns the data directory of the node.
