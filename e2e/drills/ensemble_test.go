@@ -150,6 +150,7 @@ const probedEnsemble = `service "kv" {
 
 func TestDrillNeedsReadyMembers(t *testing.T) {
 	soak.Only(t)
+	t.Parallel()
 	s := newSite(t, processTarget)
 	s.ApplyDeclarations(fmt.Sprintf(probedEnsemble, 1))
 	s.backUp()
