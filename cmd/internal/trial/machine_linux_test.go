@@ -58,7 +58,7 @@ func setImmutable(path string, isImmutable bool) error {
 func protect(t *testing.T, path string) {
 	need.Root(t)
 	if err := setImmutable(path, true); err != nil {
-		t.Skipf("the file system cannot protect a file: %v", err)
+		t.Fatalf("the file system of TMPDIR cannot protect a file: %v", err)
 	}
 	t.Cleanup(func() { failOn(t, setImmutable(path, false)) })
 }
@@ -125,9 +125,7 @@ func TestAFileKeepsItsOwnerModeAndACL(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m, trial := newMachine(t, 0o640)
-			if err := prepare(m.Config); errors.Is(err, unix.ENOTSUP) {
-				t.Skip("the file system has no ACLs")
-			}
+			failOn(t, prepare(m.Config))
 			want := accessTo(t, m.Config)
 
 			trial.KeepsReaders = true
