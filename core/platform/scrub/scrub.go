@@ -4,8 +4,8 @@
 // did not expect, a client escapes or encodes it, and a log shortens it. So a password is searched word by word, and
 // in each encoding that a text may have.
 //
-// A mask tells that a word belongs to a password. Whoever can put words into a message could therefore try them, and
-// the short ones are few. Scrubber.Except prevents that.
+// A mask tells that a word belongs to a password. A user who can put words into a message could therefore try them,
+// and the short ones are few. Scrubber.Except prevents that.
 package scrub
 
 import (
