@@ -37,10 +37,11 @@ func tryCommand() *cli.Command {
 			&cli.StringFlag{Name: "reason", Usage: "why; kept in the audit log"},
 			&cli.BoolFlag{Name: "confirm", Usage: "keep the new file"},
 			&cli.BoolFlag{Name: "undo", Usage: "return to the old file now"},
-			&cli.StringFlag{Name: "id", Hidden: true},    // of the trial to confirm, undo or watch
-			&cli.BoolFlag{Name: "watch", Hidden: true},   // be the guard of the trial
-			&cli.BoolFlag{Name: "check", Hidden: true},   // print the problems of FILE as JSON
-			&cli.BoolFlag{Name: "request", Hidden: true}, // read a trial.Request from standard input
+			&cli.StringFlag{Name: "id", Hidden: true},     // of the trial to confirm, undo or watch
+			&cli.BoolFlag{Name: "watch", Hidden: true},    // be the guard of the trial
+			&cli.BoolFlag{Name: "check", Hidden: true},    // print the problems of FILE as JSON
+			&cli.BoolFlag{Name: "stranded", Hidden: true}, // print the services that FILE would not let start, as JSON
+			&cli.BoolFlag{Name: "request", Hidden: true},  // read a trial.Request from standard input
 		},
 		Action: try,
 	}
@@ -78,6 +79,12 @@ func try(c *cli.Context) error {
 		return m.Watch(c.Context, id)
 	case c.Bool("check"):
 		return json.NewEncoder(c.App.Writer).Encode(problemsOf(validateFile(c.Context, c.Args().First())))
+	case c.Bool("stranded"):
+		problems, err := findStranded(c.Context, config, c.Args().First())
+		if err != nil {
+			return err
+		}
+		return json.NewEncoder(c.App.Writer).Encode(problems)
 	case c.Bool("request"):
 		var request trial.Request
 		if err := json.NewDecoder(os.Stdin).Decode(&request); err != nil {
@@ -102,6 +109,9 @@ func tryFile(c *cli.Context, m trial.Machine) (err error) {
 	if err != nil {
 		return err
 	}
+	if info, err := os.Stat(c.Args().First()); err == nil {
+		request.KeepsReaders = info.Mode()&0o004 != 0 // every user can read the new content already
+	}
 	if bytes.Equal(request.Before, request.After) {
 		return usagef("%s has this content already, so there is no old file to return to; edit a copy", m.Config)
 	}
@@ -109,6 +119,13 @@ func tryFile(c *cli.Context, m trial.Machine) (err error) {
 	if err := validateFile(c.Context, c.Args().First()); err != nil {
 		return err
 	}
+
+	// A node that does not answer may need this very file. Once it runs, its status names such services.
+	stranded, _ := findStranded(c.Context, m.Config, c.Args().First())
+	for _, problem := range stranded {
+		fmt.Fprintf(os.Stderr, "warning: %s\n", problem.Message)
+	}
+
 	if err := beginTrial(m, request); err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ func (d *Daemon) startProblems(context.Context) error {
 		Node: d.cfg.Node, State: d.state, Mesh: d.mesh, History: d.measures.History(), Uncopied: d.copies.Failures,
 		Dirs: slices.Concat([]string{d.dir.Path(), d.dir.File("volumes")}, d.cfg.Volumes,
 			slices.Sorted(maps.Keys(d.cfg.ReservedVolumes))),
-		DriverDirs: d.host.StorageDirs, Unmeasured: d.measures.Unmeasured,
+		DriverDirs: d.host.StorageDirs, Unmeasured: d.measures.Unmeasured, Stranded: d.watchStranded().Refusals,
 	})
 	d.problems = &problems.Finder{
 		Node: d.cfg.Node, Leader: d.leader, Heard: d.heard, Now: d.wall.Now, Steady: d.clock.Now,

@@ -34,16 +34,7 @@ func validateTargets(ctx context.Context, cfg Config) (_ []core.Driver, err erro
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
 
-	lockDir := cfg.DataDir
-	if cfg.AutoLock {
-		lockDir = temp
-	}
-	host, err := driverhost.New(driverhost.Config{
-		PluginDirs: cfg.PluginDirs, StateDir: filepath.Join(temp, "drivers"),
-		LockFile: filepath.Join(lockDir, lockfile.Name), AutoLock: cfg.AutoLock, TrustedDir: cfg.bundled,
-		Cluster: "validate", Node: cfg.Node, Generation: 1, Logger: cfg.Logger,
-		Pins: cfg.Pins, Settings: nodesettings.In(cfg.DataDir),
-	})
+	host, err := newScratchHost(cfg, temp)
 	if err != nil {
 		return nil, err
 	}
@@ -67,6 +58,20 @@ func validateTargets(ctx context.Context, cfg Config) (_ []core.Driver, err erro
 		}
 	}
 	return found, errors.Join(refused...)
+}
+
+// newScratchHost returns a host for the drivers of a configuration that writes only to a temporary directory.
+func newScratchHost(cfg Config, temp string) (*driverhost.Host, error) {
+	lockDir := cfg.DataDir
+	if cfg.AutoLock {
+		lockDir = temp
+	}
+	return driverhost.New(driverhost.Config{
+		PluginDirs: cfg.PluginDirs, StateDir: filepath.Join(temp, "drivers"),
+		LockFile: filepath.Join(lockDir, lockfile.Name), AutoLock: cfg.AutoLock, TrustedDir: cfg.bundled,
+		Cluster: "validate", Node: cfg.Node, Generation: 1, Logger: cfg.Logger,
+		Pins: cfg.Pins, Settings: nodesettings.In(cfg.DataDir),
+	})
 }
 
 // unusablePins returns the problems of pinned drivers, also of those without a target.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/measure"
+	"github.com/instarhq/instar/core/node/startable"
 	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/core/state"
 )
@@ -36,6 +37,8 @@ type Report struct {
 	Uncopied map[core.Digest]string `json:"uncopied,omitempty"`
 	// Unmeasured says, by service, why a usage by which it scales is unknown.
 	Unmeasured map[string]string `json:"unmeasured,omitempty"`
+	// Stranded has the revisions that run on this node, and that its settings do not let start again.
+	Stranded []startable.Refusal `json:"stranded,omitempty"`
 }
 
 // Requests counts requests.
@@ -57,6 +60,8 @@ type Config struct {
 	Uncopied func() map[core.Digest]string
 	// Unmeasured returns that field of the Report. It may be nil.
 	Unmeasured func() map[string]string
+	// Stranded returns that field of the Report. It may be nil.
+	Stranded func() []startable.Refusal
 }
 
 // Reporter makes the report of this node, and asks for those of the others.
@@ -137,6 +142,9 @@ func (r *Reporter) own(ctx context.Context) *Report {
 			}
 			if r.cfg.Unmeasured != nil {
 				r.latest.Unmeasured = r.cfg.Unmeasured()
+			}
+			if r.cfg.Stranded != nil {
+				r.latest.Stranded = r.cfg.Stranded()
 			}
 			r.at = time.Now()
 		}

@@ -62,7 +62,8 @@ func (f *Finder) ListWith(ctx context.Context, v *state.View, members *core.Clus
 		nodeRisks(v))
 	if len(blocking) == 0 { // otherwise the state is old, and nothing can be done about its problems
 		l.others = slices.Concat(f.clockRisk(), f.inState(v), certificateFileRisks(v, reports, f.Now()),
-			requestRisks(v, reports, l.now), artifactRisks(v, reports), unmeasuredRisks(v, reports), unread)
+			requestRisks(v, reports, l.now), artifactRisks(v, reports), unmeasuredRisks(v, reports), unread,
+			strandedRisks(v, reports))
 		l.others = append(l.others, unexplainedRisks(v, l.others, f.Steady())...)
 		l.others = append(l.others, ensembleRisks(v, f.Steady())...) // they explain no outage
 	}

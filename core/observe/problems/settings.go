@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/node/startable"
+	"github.com/instarhq/instar/core/observe/hosts"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -36,6 +38,28 @@ func settingsRisks(v *state.View) (out []core.Risk) {
 		out = append(out, blockRisks(block, sharers[block])...)
 	}
 	return append(out, driverVersionRisks(v)...)
+}
+
+// strandedRisks names the services that run on a node whose settings do not let them start again.
+func strandedRisks(v *state.View, reports []hosts.Report) (out []core.Risk) {
+	for i := range reports {
+		node, reasons := reports[i].Usage.Node, map[string]string{}
+		for _, refusal := range reports[i].Stranded {
+			// A node checks rarely, so the service may have another revision by now.
+			if svc, _ := state.Services.Get(v, refusal.Service); startable.Needs(&svc, refusal.Revision) {
+				reasons[svc.Name] = max(reasons[svc.Name], refusal.Reason) // the same one each time
+			}
+		}
+
+		for _, name := range slices.Sorted(maps.Keys(reasons)) {
+			r := serviceRisk(name, core.ProblemIrreplaceable, core.SeverityWarning,
+				"allow it again, or apply a revision that does not need it. To see what has changed: instar node show "+
+					node+" -settings", "service %s could not start again on %s: %s", name, node, reasons[name])
+			r.Node = node
+			out = append(out, r)
+		}
+	}
+	return out
 }
 
 // sharedBlocks returns the paths of the blocks that a node must have in common with others.
