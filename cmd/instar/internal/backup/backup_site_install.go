@@ -19,6 +19,7 @@ import (
 	ctyjson "github.com/zclconf/go-cty/cty/json"
 
 	"github.com/instarhq/instar/cmd/instar/internal/follow"
+	"github.com/instarhq/instar/cmd/instar/internal/hclvalue"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core/api/client"
@@ -116,7 +117,7 @@ func (e *equipment) render() ([]byte, error) {
 
 		body := addBlock(string(t.Kind), t.Driver, t.Name)
 		for _, name := range slices.Sorted(maps.Keys(values)) {
-			body.SetAttributeValue(name, values[name].Value)
+			body.SetAttributeRaw(name, hclvalue.Tokens(values[name].Value))
 		}
 	}
 	return file.Bytes(), nil

@@ -3,7 +3,6 @@ package setup
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -27,12 +26,14 @@ func configureCommand(u *ui.UI) *cli.Command {
 			"validates it on\nall machines. If a node then fails, all return to their old settings. Instances and traffic " +
 			"keep running.\nWithout machines, it uses those that instar cluster up has saved in the context.",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "pull", Usage: "write the settings of the machines into DIR, without credentials"},
+			&cli.BoolFlag{Name: "pull", Usage: "write what was edited on the machines into DIR, without credentials"},
 			&cli.BoolFlag{Name: "plan", Usage: "only show and validate what would be done"},
 			driverFlag(),
 			&cli.BoolFlag{Name: "undo", Usage: "take the last change of the machines back; needs no DIR"},
-			&cli.BoolFlag{Name: "overwrite", Usage: "also replace settings that were edited on a machine"},
-			&cli.BoolFlag{Name: "force", Usage: "also remove a target that is in use, or pin a driver that refuses a service"},
+			&cli.BoolFlag{
+				Name: "overwrite", Usage: "also replace what was edited on a machine; with -pull: the machine wins a conflict",
+			},
+			&cli.BoolFlag{Name: "force", Usage: "also make a change after which a service could not start again"},
 			&cli.DurationFlag{Name: "hold", Value: time.Minute, Usage: "how long a node must work before its change is kept"},
 			&cli.DurationFlag{
 				Name: "timeout", Value: 3 * time.Minute, Usage: "after this time, a machine undoes a change that was not kept",
@@ -122,7 +123,7 @@ func (r *configurer) readArguments() (err error) {
 
 	r.listed = c.Args().Tail()
 	if c.Bool("undo") {
-		if info, err := os.Stat(c.Args().First()); err != nil || !info.IsDir() {
+		if !settings.IsDirectory(c.Args().First()) {
 			r.listed = c.Args().Slice()
 		}
 		return nil
@@ -149,40 +150,6 @@ func (s *session) openDirectory(path string, mayBeEmpty bool) (*settings.Directo
 	return dir, s.readBinaries(dir)
 }
 
-func (r *configurer) pull() error {
-	var nodes []settings.Node
-	for _, n := range r.nodes {
-		nodes = append(nodes, n.Node)
-	}
-	credentials, err := r.dir.Pull(nodes, r.mask)
-	if err != nil {
-		return err
-	}
-
-	files, replaces := r.dir.Unsaved()
-	result := configureResult{Nodes: []nodeResult{}, Files: files}
-	for _, file := range files {
-		r.Say("  write %s\n", file)
-	}
-	for _, path := range credentials {
-		r.Say("    %s = on_machine, because it may be a credential\n", table.Clean(path))
-	}
-	r.printUnlisted()
-	if r.c.Bool("plan") {
-		return r.Show(r.c, result, func() error { return nil })
-	}
-
-	if replaces {
-		if err := r.Confirm(r.c, "Replace these files, with their comments?"); err != nil {
-			return err
-		}
-	}
-	if err := r.dir.Save(); err != nil {
-		return err
-	}
-	return r.Done(r.c, result, "%s has the settings of %s, without their comments", r.dir.Path, nodeNames(r.nodes))
-}
-
 func (r *configurer) printPlan(pending []*nodeChange) configureResult {
 	result := configureResult{Nodes: []nodeResult{}}
 	for i, n := range pending {
@@ -192,6 +159,9 @@ func (r *configurer) printPlan(pending []*nodeChange) configureResult {
 		r.Say("%s   ssh %s\n", r.Style.Bold(n.Name), n.destination)
 		if n.restartReason != "" {
 			r.Say("  ~ restart instard: %s\n", n.restartReason)
+		}
+		if n.isPublic && r.mask.AddsCredential(n.changes) {
+			r.Say("  ~ other users lose their access to %s, because it gets a credential\n", configFile)
 		}
 		if i > 0 && len(diffs) > 1 && slices.Equal(diffs, result.Nodes[i-1].Changes) {
 			r.Say("  ~ the same as %s\n", pending[i-1].Name)
@@ -238,7 +208,7 @@ func (r *configurer) printUnlisted() {
 
 // commandLine returns this command with a flag, for a hint.
 func (r *configurer) commandLine(flag string, machines ...string) string {
-	words := []string{"instar cluster configure", flag}
+	words := strings.Fields("instar cluster configure " + flag)
 	if r.dir != nil {
 		words = append(words, r.dir.Path)
 	}

@@ -24,6 +24,7 @@ type health struct {
 	wasReady bool
 	node     *core.Node
 	served   follow.Served
+	stranded []core.Risk
 }
 
 func (r *configurer) wasReady(name string) bool {
@@ -41,7 +42,11 @@ func (r *configurer) noteHealth(ctx context.Context, n *nodeChange) error {
 		if err != nil {
 			return err
 		}
-		now = &health{wasReady: r.wasReady(n.Name), node: node, served: follow.ServedNow(services)}
+		stranded, err := r.listStranded(ctx, n)
+		if err != nil {
+			return err
+		}
+		now = &health{wasReady: r.wasReady(n.Name), node: node, served: follow.ServedNow(services), stranded: stranded}
 	}
 
 	// A node that goes back needs its old targets. But a service may stay broken until the last node is back.
@@ -140,6 +145,10 @@ func (r *configurer) checkNode(ctx context.Context, n *nodeChange) (processes st
 
 	services, err := r.listServices(ctx, n.machine)
 	if err := cmp.Or(err, n.before.served.Check(services)); err != nil {
+		return "", err
+	}
+
+	if err := r.checkStillStartable(ctx, n); err != nil {
 		return "", err
 	}
 

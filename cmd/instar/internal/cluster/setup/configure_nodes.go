@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -27,6 +28,7 @@ type nodeChange struct {
 	text      []byte
 	trials    trial.State
 	canTry    bool
+	isPublic  bool   // every user of the machine can read its file
 	arguments string // of the running instard
 
 	wanted        settings.Settings
@@ -37,8 +39,9 @@ type nodeChange struct {
 	restartReason string   // why it must restart even without changes
 	unused        []string // binaries that were sent, and that no file of the machine has pinned yet
 
-	before  *health   // nil: its change has not begun
-	started time.Time // of the instard that the change replaces
+	before      *health   // nil: its change has not begun
+	started     time.Time // of the instard that the change replaces
+	isConfirmed bool      // the machine has kept the change of this run
 }
 
 func machinesOf(nodes []*nodeChange) (machines []*machine) {
@@ -151,6 +154,14 @@ func (s *session) readNode(ctx context.Context, m *machine) (*nodeChange, error)
 	if err != nil || len(n.text) == 0 {
 		return nil, fmt.Errorf("%s: %s is missing or empty", m.destination, configFile)
 	}
+
+	mode, _ := strconv.ParseUint(facts["mode"], 8, 32) // stat has printed it
+	n.isPublic, n.Run = mode&0o004 != 0, n.trials.Last().Run
+	n.Known, _ = settings.Parse(configFile, n.trials.Known) // what cannot be read counts as edited
+	if len(n.trials.Known) == 0 {
+		n.Known = nil
+	}
+
 	n.Current, err = settings.Parse(m.name+":"+configFile, n.text)
 	return n, err
 }

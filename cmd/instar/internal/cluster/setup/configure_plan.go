@@ -149,9 +149,8 @@ func (r *configurer) checkEdits(n *nodeChange) error {
 		return nil
 	}
 
-	known, _ := settings.Parse(configFile, n.trials.Known) // what cannot be read counts as edited
 	var lost []string
-	for _, edit := range settings.Compare(known, n.Current) {
+	for _, edit := range settings.Compare(n.Known, n.Current) {
 		name := edit.Setting().Path()
 		if slices.ContainsFunc(n.changes, func(c settings.Change) bool { return c.Setting().Path() == name }) {
 			lost = append(lost, name)

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/instarhq/instar/cmd/instar/internal/remote"
@@ -21,6 +22,7 @@ func (r *configurer) changeAll(ctx context.Context, pending []*nodeChange) error
 		r.Say("%s: restart with the new settings (%d of %d)\n", n.Name, i+1, len(pending))
 		err := r.changeNode(ctx, n, r.c.String("reason"), r.c.Duration("hold"))
 		if err == nil {
+			n.isConfirmed = true
 			r.Say("%s: works, and keeps them\n", n.Name)
 			continue
 		}
@@ -41,18 +43,44 @@ func (r *configurer) changeAll(ctx context.Context, pending []*nodeChange) error
 // takeBack undoes this run on some nodes, of which the last one has failed. It returns how the nodes are left.
 func (r *configurer) takeBack(ctx context.Context, nodes []*nodeChange) string {
 	var problems error
+	var left []*nodeChange
 	for _, n := range slices.Backward(nodes) {
 		if err := r.revert(ctx, n, "undone: the change has failed on "+nodes[len(nodes)-1].Name); err != nil {
 			message := r.mask.Scrub(err.Error(), slices.Concat(n.Current, n.wanted))
 			problems = errors.Join(problems, fmt.Errorf("%s is not as it was: %s", n.Name, message))
+			left = append(left, n)
 		}
 	}
 
 	if problems == nil {
 		return "all nodes are as they were before this command"
 	}
-	return fmt.Sprintf("%v\na machine undoes an unconfirmed change by itself, also after a reboot. This shows the last "+
-		"confirmed one, and takes it back: %s", problems, r.commandLine("-undo", r.listed...))
+
+	var answering, silent []string
+	for _, n := range left {
+		now, err := r.readNode(ctx, n.machine)
+		switch {
+		case err == nil && now.Run == r.run:
+			answering = append(answering, n.destination)
+		case err != nil && n.isConfirmed:
+			silent = append(silent, n.destination)
+		}
+	}
+	return fmt.Sprintf("%v\n%s", problems, undoHint(answering, silent))
+}
+
+// undoHint says how to take a change back on the machines that keep it. It lists them: without a list, -undo needs all
+// members, and on a machine without this change it would take an earlier one back.
+func undoHint(answering, silent []string) string {
+	const undo = "instar cluster configure -undo "
+	hint := "a machine undoes an unconfirmed change by itself, also after a reboot"
+	if len(answering) > 0 {
+		hint += "\nto take the confirmed ones back: " + undo + strings.Join(answering, " ")
+	}
+	for _, destination := range silent {
+		hint += "\nwhen " + destination + " answers again: " + undo + destination
+	}
+	return hint
 }
 
 // revert returns a node to its file from before this run, and waits until it works as well as then.
@@ -104,7 +132,7 @@ func (r *configurer) changeNode(ctx context.Context, n *nodeChange, reason strin
 
 	request := trial.Request{
 		ID: rand.Text(), Change: trial.Change{Run: r.run, Before: n.text}, After: n.wantedText, Reverts: n.reverts,
-		Timeout: r.c.Duration("timeout"), Reason: reason,
+		Timeout: r.c.Duration("timeout"), Reason: reason, KeepsReaders: !r.mask.AddsCredential(n.changes),
 	}
 	config := n.config
 	failure := r.runTrial(ctx, n, request, hold)
@@ -132,6 +160,13 @@ func (r *configurer) prepare(ctx context.Context, n *nodeChange) error {
 	// A rollout may have placed instances since the plan.
 	if err := r.checkRemovedTargets(ctx, n); err != nil {
 		return err
+	}
+
+	// The nodes before this one may have been the last others that could run a service.
+	if !n.reverts {
+		if err := r.checkStranded(ctx, n); err != nil {
+			return err
+		}
 	}
 	return r.noteHealth(ctx, n)
 }

@@ -67,6 +67,9 @@ func (r *configurer) validate(ctx context.Context, n *nodeChange) error {
 	if err := r.checkServicesFit(ctx, n, binaries); err != nil {
 		return err
 	}
+	if err := r.checkStranded(ctx, n); err != nil {
+		return err
+	}
 	return r.printNamedFiles(ctx, n)
 }
 

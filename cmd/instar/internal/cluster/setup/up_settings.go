@@ -130,6 +130,6 @@ func (r *configurer) configureNew(ctx context.Context, n *nodeChange) error {
 	if err != nil {
 		return err
 	}
-	r.dir.NoteSeen(written.Node)
+	r.dir.NoteSeen(written.Node, r.mask)
 	return r.dir.Save()
 }

@@ -13,16 +13,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/instarhq/instar/sdk/kit/durable"
+	"github.com/instarhq/instar/cmd/internal/rewrite"
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 const (
 	allFile    = "all.hcl"
 	votersFile = "voters.hcl"
-	// stampsFile says which file of each machine the directory has seen. It has times, because a digest would allow
-	// guessing a password.
-	stampsFile = "pulled.txt"
+	stampsFile = "pulled.txt" // says which file of each machine the directory has seen
 )
 
 // Node is a machine as the directory sees it.
@@ -31,6 +29,8 @@ type Node struct {
 	IsVoter bool
 	Current Settings // of its file
 	Stamp   string   // changes with its file
+	Known   Settings // of its file as instar cluster configure has last left it; nil: it never has
+	Run     string   // identifies its last change by that command
 }
 
 // file has the node's own settings. No node has an underscore in its name.
@@ -73,6 +73,19 @@ func Open(path string) (*Directory, error) {
 		problems = errors.Join(problems, d.set(name, d.read[name]))
 	}
 	return d, problems
+}
+
+// IsDirectory reports whether an argument names a directory of settings. Any other folder may have the name of a
+// machine by chance.
+func IsDirectory(argument string) bool {
+	exists := func(name string) bool {
+		_, err := os.Stat(argument + "/" + name)
+		return argument != "" && err == nil
+	}
+	if strings.Contains(argument, "/") {
+		return exists(".")
+	}
+	return slices.ContainsFunc([]string{allFile, votersFile, stampsFile}, exists)
 }
 
 func (d *Directory) set(name string, text []byte) (err error) {
@@ -166,31 +179,6 @@ func (d *Directory) PlaceOf(n Node, c Change) Place {
 	return Place{filepath.Join(d.Path, allFile), 1}
 }
 
-func (d *Directory) stamps() map[string]string {
-	stamps := map[string]string{}
-	for line := range strings.Lines(string(d.texts[stampsFile])) {
-		if words := strings.Fields(line); len(words) == 2 {
-			stamps[words[0]] = words[1]
-		}
-	}
-	return stamps
-}
-
-// HasSeen reports whether the current file of a node was pulled into the directory.
-func (d *Directory) HasSeen(n Node) bool { return n.Stamp != "" && d.stamps()[n.Name] == n.Stamp }
-
-// NoteSeen makes HasSeen true.
-func (d *Directory) NoteSeen(n Node) {
-	stamps := d.stamps()
-	stamps[n.Name] = n.Stamp
-
-	text := []byte("# The times of the files that instar has read from the machines. Commit this file.\n")
-	for _, name := range slices.Sorted(maps.Keys(stamps)) {
-		text = fmt.Appendf(text, "%s %s\n", name, stamps[name])
-	}
-	d.texts[stampsFile] = text
-}
-
 // Unsaved returns the paths that Save would write, and whether that would replace settings.
 func (d *Directory) Unsaved() (paths []string, replaces bool) {
 	paths = []string{}
@@ -211,18 +199,12 @@ func (d *Directory) Save() error {
 
 	paths, _ := d.Unsaved()
 	for _, path := range paths {
-		name, mode := filepath.Base(path), fs.FileMode(0o644)
-		if target, err := filepath.EvalSymlinks(path); err == nil {
-			path = target
-		}
-		if info, err := os.Stat(path); err == nil {
-			mode = info.Mode().Perm()
-		}
+		name := filepath.Base(path)
 		if now, err := os.ReadFile(path); err == nil && !bytes.Equal(now, d.read[name]) {
 			return fmt.Errorf("%s was edited while this command ran, so it is not replaced; repeat the command", path)
 		}
 
-		if err := durable.WriteFile(path, d.texts[name], mode); err != nil {
+		if err := rewrite.File(path, d.texts[name], 0o644); err != nil {
 			return err
 		}
 		d.read[name] = d.texts[name]

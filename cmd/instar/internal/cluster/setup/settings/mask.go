@@ -81,6 +81,14 @@ func (m Mask) Show(changes []Change) []core.Diff {
 	return diffs
 }
 
+// AddsCredential reports whether a file gets a new value that may be a credential.
+func (m Mask) AddsCredential(changes []Change) bool {
+	return slices.ContainsFunc(changes, func(c Change) bool {
+		_, isSecret := m.show(c.After)
+		return isSecret
+	})
+}
+
 // Scrub removes the credentials of some settings from a message.
 func (m Mask) Scrub(message string, all Settings) string {
 	values := nodesettings.Values{}

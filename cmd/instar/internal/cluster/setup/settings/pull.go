@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"cmp"
 	"errors"
 	"net/netip"
 	"slices"
@@ -16,42 +17,117 @@ func (s *Setting) isOwn() bool {
 	return slices.Contains(ownPaths, s.Path()) || s.Name == "listen" && err == nil && at.Addr().IsGlobalUnicast()
 }
 
-// Pull changes the directory so that it gives each node what that has now. An empty directory gets what the nodes have
-// in common. Otherwise only the files of the nodes that differ are replaced. It returns the paths of the credentials,
-// which it leaves out.
-func (d *Directory) Pull(nodes []Node, mask Mask) (left []string, err error) {
-	write := func(name, comment string, all Settings) {
-		for i := range all {
-			s, old := &all[i], d.files[name].find(all[i].key())
-			_, isSecret := mask.show(s)
-			wasSecret := old != nil && (old.text == onMachine || old.usesVariable())
-			if isSecret || wasSecret && s.text != "null" {
-				s.text, s.list, left = onMachine, nil, append(left, s.Path())
-			}
+// Pulled is the result of Pull.
+type Pulled struct {
+	Nodes       []Merge  // empty if the directory was empty
+	Credentials []string // the paths of the values that stay on the machines
+}
+
+// Pull writes into the directory what was edited on the machines, and keeps what was edited in the directory. With
+// overwrites, the machines win conflicts. An empty directory gets all settings, and those that the nodes have in common
+// only once.
+func (d *Directory) Pull(nodes []Node, mask Mask, overwrites bool) (Pulled, error) {
+	p := puller{dir: d, mask: mask}
+	if d.IsEmpty() {
+		p.fill(nodes)
+	} else {
+		for _, n := range nodes {
+			p.takeEdits(n, overwrites)
 		}
-		text, _ := all.Render(comment)
-		err = errors.Join(err, d.set(name, text))
 	}
 
-	if d.IsEmpty() {
-		voters := slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool { return !n.IsVoter })
-		write(allFile, "# The settings of all nodes. After a change: instar cluster configure DIR", common(nodes))
-		if more := difference(common(nodes), common(voters)); len(voters) > 1 && len(more) > 0 {
-			write(votersFile, "# What the voters add to all.hcl.", more)
-		}
+	slices.Sort(p.Credentials)
+	p.Credentials = slices.Compact(p.Credentials)
+	return p.Pulled, p.err
+}
+
+type puller struct {
+	Pulled
+	dir  *Directory
+	mask Mask
+	err  error
+}
+
+func (p *puller) fill(nodes []Node) {
+	p.write(allFile, "# The settings of all nodes. After a change: instar cluster configure DIR", common(nodes), nil)
+
+	voters := slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool { return !n.IsVoter })
+	if more := difference(common(nodes), common(voters)); len(voters) > 1 && len(more) > 0 {
+		p.write(votersFile, "# What the voters add to all.hcl.", more, nil)
 	}
 
 	for _, n := range nodes {
-		d.NoteSeen(n)
-		if given, err := d.For(n); err == nil && len(Compare(given, n.Current)) == 0 {
-			continue
+		if given, _ := p.dir.For(n); len(Compare(given, n.Current)) > 0 {
+			p.writeOwn(n, n.Current, nil)
 		}
-		shared, _ := resolve(d.shared(n), n) // the node's file removes what has no value
-		write(n.file(), "# Only for the node "+n.Name+".", difference(shared, n.Current))
+		p.dir.NoteSeen(n, p.mask)
+	}
+}
+
+func (p *puller) takeEdits(n Node, overwrites bool) {
+	given, _ := p.dir.For(n) // a value that the machine lacks stays on_machine, and so is a difference
+	merged := p.dir.merge(n, given, overwrites)
+	p.Nodes = append(p.Nodes, merged)
+
+	if len(merged.Taken) > 0 {
+		p.writeOwn(n, given.with(merged.Taken), p.dir.files[n.file()].without(merged.Taken))
 	}
 
-	slices.Sort(left)
-	return slices.Compact(left), err
+	// With a conflict, the next change must still refuse to replace the machine's edit.
+	if len(merged.Conflicts) == 0 {
+		p.dir.NoteSeen(n, p.mask)
+	}
+}
+
+// without returns the settings that no change is about.
+func (all Settings) without(changes []Change) Settings {
+	return slices.DeleteFunc(slices.Clone(all), func(s Setting) bool {
+		return slices.ContainsFunc(changes, func(c Change) bool { return c.Setting().key() == s.key() })
+	})
+}
+
+// writeOwn replaces the file of a node, so that the node gets the wanted settings.
+func (p *puller) writeOwn(n Node, wanted, kept Settings) {
+	shared, _ := resolve(p.dir.shared(n), n) // the node's file removes what has no value
+	p.write(n.file(), "# Only for the node "+n.Name+".", difference(shared, wanted), kept)
+}
+
+// write replaces a file. The settings of kept are from that file, and stay as they were written. Of the others, it
+// leaves the credentials out.
+func (p *puller) write(name, comment string, all, kept Settings) {
+	for i := range all {
+		s, old := &all[i], p.dir.files[name].find(all[i].key())
+		if own := kept.find(s.key()); own != nil {
+			*s = own.asWritten()
+			continue
+		}
+
+		_, isSecret := p.mask.show(s)
+		wasSecret := old != nil && old.isHidden() && s.text != "null"
+		if isSecret || wasSecret {
+			s.text, s.list, p.Credentials = onMachine, nil, append(p.Credentials, s.Path())
+		}
+	}
+
+	text, _ := all.Render(comment)
+	p.err = errors.Join(p.err, p.dir.set(name, text))
+}
+
+// isHidden reports whether the directory does not have the value of a setting.
+func (s *Setting) isHidden() bool { return s.text == onMachine || s.usesVariable() }
+
+// asWritten returns a setting that is rendered with its calls of env, instead of their results.
+func (s *Setting) asWritten() Setting {
+	written := *s
+	written.text, written.list = cmp.Or(s.source, s.text), nil
+	for _, block := range s.list {
+		var parts Settings
+		for _, part := range block {
+			parts = append(parts, part.asWritten())
+		}
+		written.list = append(written.list, parts)
+	}
+	return written
 }
 
 // Add writes the name and the address of a new node into its file. If the directory has only additions, and so no

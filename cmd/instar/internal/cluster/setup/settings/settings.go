@@ -40,6 +40,7 @@ type Setting struct {
 	text     string     // of Value, in one spelling
 	list     []Settings // one for each block
 	fromEnv  bool       // so it is a credential
+	source   string     // the expression of a value that is fromEnv
 	from, to int        // the bytes of the value in its file
 }
 
@@ -148,6 +149,26 @@ func Compare(before, after Settings) (changes []Change) {
 		}
 	}
 	return changes
+}
+
+// BlameIn returns the change at or below a path that a message is most probably about.
+func BlameIn(changes []Change, path, message string) (best Change, isFound bool) {
+	most := -1
+	for _, c := range changes {
+		s := c.Setting()
+		if !strings.HasPrefix(s.Path()+".", path+".") {
+			continue
+		}
+
+		score := 0
+		if strings.Contains(message, s.Name) {
+			score = len(s.Name)
+		}
+		if score > most {
+			best, most = c, score
+		}
+	}
+	return best, most >= 0
 }
 
 // Blame returns the new setting that a message without a line is most probably about, or nil.

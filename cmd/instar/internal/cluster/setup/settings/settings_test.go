@@ -77,7 +77,7 @@ func TestAPulledDirectoryGivesEachNodeWhatItHas(t *testing.T) {
 				}
 				nodes = append(nodes, Node{Name: name, IsVoter: i < 2, Current: must(Parse(name, []byte(texts[name])))})
 			}
-			must(d.Pull(nodes, nil))
+			must(d.Pull(nodes, nil, false))
 
 			for _, n := range nodes {
 				got := must(d.For(n))
@@ -157,6 +157,28 @@ func TestANewNodeGetsWhatTheDirectoryLacks(t *testing.T) {
 		for range 2 {
 			failOn(t, d.Add(n, must(Parse("defaults", []byte(defaults)))))
 			expectSame(t, must(d.For(n)), added+all)
+		}
+	}
+}
+
+func TestKeywordsCanBeKeys(t *testing.T) {
+	for _, key := range []string{"for", "if", "in", "null", "true"} {
+		text := fmt.Sprintf("node { labels = { %[1]q = \"batch\" } }\ntraffic \"a\" \"b\" { c = [{ %[1]q = 1 }] }", key)
+		d := must(Open(directoryWith(t, map[string]string{allFile: text})))
+		expectSame(t, must(d.For(Node{Name: "n1"})), text)
+	}
+}
+
+func TestAFolderWithTheNameOfAMachineIsNoDirectoryOfSettings(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, file := range []string{"n1/instard.hcl", "nodes/all.hcl"} {
+		failOn(t, os.Mkdir(filepath.Dir(file), 0o700))
+		failOn(t, os.WriteFile(file, nil, 0o600))
+	}
+
+	for argument, want := range map[string]bool{"n1": false, "n2": false, "": false, "nodes": true, "./n1": true} {
+		if IsDirectory(argument) != want {
+			t.Errorf("%q is a directory of settings: %t", argument, !want)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/function"
 
+	"github.com/instarhq/instar/cmd/instar/internal/hclvalue"
 	"github.com/instarhq/instar/core/spec"
 )
 
@@ -40,7 +41,7 @@ func Parse(name string, text []byte) (Settings, error) {
 
 func parse(name string, text []byte, scope *hcl.EvalContext) (Settings, error) {
 	file, diags := spec.Parse(text, name)
-	p := parser{name: name, scope: scope}
+	p := parser{name: name, text: file.Bytes, scope: scope}
 	body, ok := file.Body.(*hclsyntax.Body)
 	if p.report(diags) || !ok {
 		return nil, p.err
@@ -52,6 +53,7 @@ func parse(name string, text []byte, scope *hcl.EvalContext) (Settings, error) {
 
 type parser struct {
 	name  string
+	text  []byte
 	scope *hcl.EvalContext
 	err   error
 }
@@ -136,7 +138,7 @@ func (p *parser) readAttribute(a *hclsyntax.Attribute, blocks []string) Setting 
 
 	value, diags := a.Expr.Value(nil)
 	if diags.HasErrors() {
-		s.fromEnv = true
+		s.fromEnv, s.source = true, string(at.SliceBytes(p.text))
 		value, diags = a.Expr.Value(p.scope)
 	}
 	if !p.report(diags) {
@@ -145,7 +147,7 @@ func (p *parser) readAttribute(a *hclsyntax.Attribute, blocks []string) Setting 
 	return s
 }
 
-func spell(v cty.Value) string { return string(hclwrite.TokensForValue(v).Bytes()) }
+func spell(v cty.Value) string { return string(hclvalue.Tokens(v).Bytes()) }
 
 // Render returns the text of a file below a comment, and the origin of its lines, by their numbers.
 func (all Settings) Render(comment string) (text []byte, origins map[int]Place) {
