@@ -19,8 +19,8 @@ func (d *Directory) merge(n Node, given Settings, overwrites bool) Merge {
 	m, agreed := Merge{Node: n.Name}, d.lastAgreed(n)
 	for _, c := range Compare(given, n.Current) {
 		was := agreed[digest(c.Setting().key())]
-		if known := n.Known.find(c.Setting().key()); was == secretDigest && known != nil {
-			was = digest(known.text)
+		if was == secretDigest && c.After != nil && n.Known.has(c.After) { // nobody has edited this credential
+			was = digest(c.After.text)
 		}
 
 		switch {
