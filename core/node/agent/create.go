@@ -67,7 +67,9 @@ func (w *worker) create(ctx context.Context) {
 				report(err)
 			}
 		default:
-			w.fail(ctx, core.InstanceFailed, failureOf(err))
+			failure := failureOf(err)
+			failure.Message = w.pieces.Load().Replace(failure.Message) // a driver may quote a sensitive attribute
+			w.fail(ctx, core.InstanceFailed, failure)
 			return
 		}
 		if !waitToRetry(ctx, &pause, err) {

@@ -44,7 +44,8 @@ func (h *healthCommand) probe(ctx context.Context, check core.HealthCheck) error
 	}
 	// The first output stays, because output often has a time in it, and each new text would be a record.
 	if last := h.failures[key]; last == nil || core.WithoutExcerpts(last.Error()) != text {
-		output := shortened(strings.TrimSpace(replaceSecrets(spec.Secrets).Replace(result.Output)))
+		output := withoutPieces(newPieceScrubber(spec.Secrets), replaceSecrets(spec.Secrets).Replace(result.Output))
+		output = shortened(strings.TrimSpace(output))
 		h.failures[key] = errors.New(text + core.Excerpt(output))
 	}
 	return h.failures[key]

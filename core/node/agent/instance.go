@@ -14,6 +14,7 @@ import (
 	"github.com/instarhq/instar/core/node/agent/report"
 	"github.com/instarhq/instar/core/node/output/archive"
 	"github.com/instarhq/instar/core/platform/cause"
+	"github.com/instarhq/instar/core/platform/scrub"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 )
@@ -43,7 +44,8 @@ type worker struct {
 	stops atomic.Bool   // the instance must stop with its machine, whatever its desired state is
 	done  chan struct{} // closed when run has returned
 
-	hidden atomic.Pointer[archive.Hider] // see hider
+	hidden atomic.Pointer[archive.Hider]  // see hider
+	pieces atomic.Pointer[scrub.Scrubber] // of the same secrets; set before hidden
 
 	rollCalls chan time.Time // see passRollCall
 

@@ -6,11 +6,13 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/node/output/archive"
+	"github.com/instarhq/instar/core/platform/scrub"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 )
@@ -57,6 +59,7 @@ func (w *worker) secrets(ctx context.Context) (map[string][]byte, error) {
 	defer cancel()
 	values, err := w.agent.cfg.Secrets(ctx, w.id)
 	if err == nil {
+		w.pieces.Store(newPieceScrubber(values))
 		w.hidden.Store(replaceSecrets(values))
 	}
 	return values, err
@@ -93,9 +96,38 @@ func (w *worker) withoutSecrets(ctx context.Context, lines []core.LogLine) []cor
 		return lines
 	}
 	for i := range lines {
-		lines[i].Text = hidden.Replace(lines[i].Text)
+		lines[i].Text = withoutPieces(w.pieces.Load(), hidden.Replace(lines[i].Text))
 	}
 	return lines
+}
+
+// newPieceScrubber masks what a program quotes of a password, in the texts that go to the audit log. An address or a
+// file also has words that messages need, so only the passwords in it count.
+func newPieceScrubber(values map[string][]byte) *scrub.Scrubber {
+	var secrets []scrub.Secret
+	for _, value := range values {
+		text := strings.TrimRight(string(value), "\r\n")
+		secret := scrub.Secret{Value: text, Passwords: []string{text}}
+		if scrub.IsAddress(text) || strings.Contains(text, "\n") {
+			secret.Passwords = scrub.PasswordsIn(text)
+		}
+		secrets = append(secrets, secret)
+	}
+	return scrub.New(secrets)
+}
+
+// secretName matches what replaceSecrets has put in the place of a whole secret.
+var secretName = regexp.MustCompile(`\(secret [^\s()]+\)`)
+
+// withoutPieces masks the pieces of secrets in a line whose whole secrets are replaced already.
+func withoutPieces(pieces *scrub.Scrubber, line string) string {
+	var out strings.Builder
+	end := 0
+	for _, name := range secretName.FindAllStringIndex(line, -1) {
+		out.WriteString(pieces.Replace(line[end:name[0]]) + line[name[0]:name[1]])
+		end = name[1]
+	}
+	return out.String() + pieces.Replace(line[end:])
 }
 
 // minSecretLine is the minimum length of a line of a multi-line secret that is replaced by itself. A single brace is

@@ -22,3 +22,20 @@ func TestSecretsAreHidden(t *testing.T) {
 		}
 	}
 }
+
+func TestPiecesOfSecretsAreHidden(t *testing.T) {
+	values := map[string][]byte{
+		"url": []byte("postgres://web:kiwi/lime@db/orders\n"), "phrase": []byte("top secret plum"),
+		"file": []byte("[mail]\nserver = smtp\npassword = fig tree\n"),
+	}
+	for line, want := range map[string]string{
+		`invalid port ":kiwi" after host`:        `invalid port "(masked)" after host`,
+		"plum: not found in top secret plum":     "(masked): not found in (secret phrase)",
+		"unknown option tree":                    "unknown option (masked)",
+		"postgres has no orders for mail by web": "postgres has no orders for mail by web",
+	} {
+		if got := withoutPieces(newPieceScrubber(values), replaceSecrets(values).Replace(line)); got != want {
+			t.Errorf("%s\n%s, want\n%s", line, got, want)
+		}
+	}
+}
