@@ -5,8 +5,10 @@
 package compare
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,6 +29,26 @@ type Entry struct {
 	// InodeSince is Since without regard to the directories above, which may have been renamed.
 	InodeSince time.Time
 	Modified   int64 // the mtime in nanoseconds
+	// Chunks are those of a file that are not all zeros, in their order. See Scope.WithChunks.
+	Chunks []Chunk
+}
+
+// ChunkSize is the unit in which a file is compared that never rests as a whole.
+const ChunkSize = 256 << 10
+
+// Chunk is the hash of the bytes of a file from Index × ChunkSize on.
+type Chunk struct {
+	Index int64
+	Sum   uint64
+}
+
+// SumOf returns the hash of a chunk; 0 for one with only zeros, or beyond the end.
+func (e *Entry) SumOf(index int64) uint64 {
+	at, isFound := slices.BinarySearchFunc(e.Chunks, index, func(c Chunk, i int64) int { return cmp.Compare(c.Index, i) })
+	if !isFound {
+		return 0
+	}
+	return e.Chunks[at].Sum
 }
 
 // State is what a copy must have. That of a missing entry is zero.

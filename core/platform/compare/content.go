@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// MaxRead is the most that is read at once.
-	MaxRead = 256 << 10
+	// MaxRead is the most bytes in one call of Tree.Pace.
+	MaxRead = ChunkSize
 	// blockSize is the unit in which zeros are left out of a hash, so that it does not depend on where the holes are.
 	blockSize = 4 << 10
 )
@@ -63,8 +63,8 @@ func (l *lister) describeFile(ctx context.Context, dir int, name string, stat *u
 	if l.SkipContents {
 		return nil
 	}
-	if first, isKnown := l.linked[e.Stamp]; isKnown {
-		e.State, e.Link = first.State, first.Path
+	if first, isKnown := l.linked[e.Stamp]; isKnown && l.OnlyChunks == nil {
+		e.State, e.Link, e.Chunks = first.State, first.Path, first.Chunks
 		e.changedAt(first.InodeSince)
 		return nil
 	}
@@ -90,17 +90,12 @@ func (l *lister) readFile(ctx context.Context, dir int, name string, e *Entry) e
 
 	l.describe(&stat, e)
 	wasAtRest := l.lastChange(&stat).Before(began) && !mayHaveWriter(fd)
-	if l.FromDisk {
-		dropCache(fd)
-		defer dropCache(fd)
-	}
 
 	e.Attributes, err = l.hashAttributes(fd)
 	if err != nil {
 		return err
 	}
-	e.Content, err = l.hashContent(ctx, fd, stat.Size)
-	if err != nil {
+	if err := l.hashContent(ctx, newReader(fd, l.Cache), e); err != nil {
 		return err
 	}
 
@@ -115,8 +110,6 @@ func (l *lister) readFile(ctx context.Context, dir int, name string, e *Entry) e
 	return nil
 }
 
-func dropCache(fd int) { _ = unix.Fadvise(fd, 0, 0, unix.FADV_DONTNEED) } // only advice
-
 // mayHaveWriter asks for a lease, which the kernel refuses while a descriptor, a mapping or an asynchronous write can
 // change the file.
 func mayHaveWriter(fd int) bool {
@@ -129,52 +122,88 @@ func mayHaveWriter(fd int) bool {
 
 var zeros [blockSize]byte
 
-// hashContent hashes the blocks that are not zero, with their offsets. The hash guards against accidents only: a
-// program that builds a collision harms nothing but its own data.
-func (l *lister) hashContent(ctx context.Context, fd int, size int64) (uint64, error) {
-	hash := xxhash.New()
-	var offset [8]byte
-	for at := int64(0); at < size; {
-		data, err := readAt(fd, l.buffer[:min(MaxRead, size-at)], at)
-		if err != nil {
-			return 0, err
-		}
-		if err := l.pace(ctx, len(data)); err != nil {
-			return 0, err
-		}
-		if len(data) == 0 { // a program has truncated it
-			break
-		}
+// hashContent sets the hashes of a file's content. They guard against accidents only: a program that builds a collision
+// harms nothing but its own data.
+func (l *lister) hashContent(ctx context.Context, file *reader, e *Entry) error {
+	only, isPartial := l.OnlyChunks[e.Path]
+	isLarge := l.WithChunks && e.Size > ChunkSize
+	h := hasher{content: xxhash.New(), hasChunks: isPartial || isLarge}
+	if !isPartial {
+		err := l.hashRange(ctx, file, &h, 0, e.Size)
+		e.Content, e.Chunks = h.content.Sum64(), h.chunks
+		return err
+	}
 
-		isZero := false
-		for block := range slices.Chunk(data, blockSize) {
-			isZero = bytes.Equal(block, zeros[:len(block)])
-			if !isZero {
-				binary.BigEndian.PutUint64(offset[:], uint64(at))
-				_, _ = hash.Write(offset[:]) // it never fails
-				_, _ = hash.Write(block)
-			}
-			at += int64(len(block))
-		}
-		if isZero {
-			at = skipHole(fd, at, size)
+	for _, index := range only {
+		if err := l.hashRange(ctx, file, &h, index*ChunkSize, min(e.Size, (index+1)*ChunkSize)); err != nil {
+			return err
 		}
 	}
-	return hash.Sum64(), nil
+	e.Chunks = h.chunks
+	return nil
 }
 
-// readAt fills a buffer, unless the file ends.
-func readAt(fd int, buffer []byte, at int64) ([]byte, error) {
-	for filled := 0; filled < len(buffer); {
-		switch n, err := unix.Pread(fd, buffer[filled:], at+int64(filled)); {
-		case errors.Is(err, unix.EINTR):
-		case err != nil || n == 0:
-			return buffer[:filled], err
-		default:
-			filled += n
+func (l *lister) hashRange(ctx context.Context, file *reader, h *hasher, from, to int64) error {
+	// A read after a hole is short, because the next hole may be near.
+	for at, length := from, int64(ChunkSize); at < to; {
+		asked := min(length, to-at)
+		data, err := file.readAt(l.buffer, at, asked)
+		if err != nil {
+			return err
+		}
+		for part := range slices.Chunk(data, MaxRead) {
+			if err := l.pace(ctx, len(part)); err != nil {
+				return err
+			}
+		}
+
+		endsWithZeros := h.add(data, at)
+		if int64(len(data)) < asked { // a program has truncated it
+			break
+		}
+		at, length = at+asked, readSize
+		if endsWithZeros {
+			at, length = skipHole(file.fd, at, to), ChunkSize
 		}
 	}
-	return buffer, nil
+	return nil
+}
+
+// hasher hashes the blocks of a file that are not zero, with their offsets.
+type hasher struct {
+	content   *xxhash.Digest
+	hasChunks bool
+	chunks    []Chunk
+}
+
+// add hashes the data at an offset, and reports whether its last block has only zeros.
+func (h *hasher) add(data []byte, at int64) (isZero bool) {
+	var offset [8]byte
+	for block := range slices.Chunk(data, blockSize) {
+		isZero = bytes.Equal(block, zeros[:len(block)])
+		if !isZero {
+			binary.BigEndian.PutUint64(offset[:], uint64(at))
+			_, _ = h.content.Write(offset[:]) // it never fails
+			_, _ = h.content.Write(block)
+			h.addToChunk(block, at)
+		}
+		at += int64(len(block))
+	}
+	return isZero
+}
+
+func (h *hasher) addToChunk(block []byte, at int64) {
+	if !h.hasChunks {
+		return
+	}
+
+	index := at / ChunkSize
+	if len(h.chunks) == 0 || h.chunks[len(h.chunks)-1].Index != index {
+		h.chunks = append(h.chunks, Chunk{Index: index})
+	}
+
+	// The odd factor makes the sum depend on where the block is.
+	h.chunks[len(h.chunks)-1].Sum += xxhash.Sum64(block) * uint64(2*(at/blockSize)+1)
 }
 
 // skipHole returns the offset of the next block that may have data.

@@ -18,14 +18,19 @@ type Scope struct {
 	Only         []string // these paths, and the directories above them; empty: all
 	SkipContents bool     // no file is opened, so it has no hashes
 	Unprivileged bool     // without the owners and attributes that only root can copy
+	// WithChunks: files of more than one chunk have Chunks, unless an older version lists them.
+	WithChunks bool
+	// OnlyChunks has, by path, the ascending indexes of the only chunks that are read. Such a file has no Content,
+	// so the tree must have no Sums.
+	OnlyChunks map[string][]int64
 }
 
 // Tree is a directory of this machine. Programs may write to it while it is listed.
 type Tree struct {
 	Dir string
 	Scope
-	Sums     *Sums // nil: all files are read
-	FromDisk bool  // drop files from the page cache, which may hide what the disk has
+	Sums  *Sums // nil: all files are read
+	Cache Cache
 	// Pace is called for each entry with 0, and after each read with its bytes, at most MaxRead. It may be nil.
 	Pace func(ctx context.Context, bytes int) error
 }
@@ -56,7 +61,7 @@ func (t Tree) List(ctx context.Context, emit func(Entry) error) error {
 
 	l := &lister{
 		Tree: t, emit: emit, stop: stop, children: childrenOf(t.Only), device: stat.Dev,
-		hasTimes: map[uint64]bool{}, linked: map[Stamp]Entry{}, buffer: make([]byte, MaxRead),
+		hasTimes: map[uint64]bool{}, linked: map[Stamp]Entry{}, buffer: newBuffer(),
 	}
 	l.visit(ctx, root, ".", Entry{})
 	return context.Cause(ctx)

@@ -27,6 +27,7 @@ type reading struct {
 	volume    core.VolumeName
 	move      string // that compares, and for which hashes are kept; empty: none
 	isLimited bool
+	cache     compare.Cache
 	scope     compare.Scope
 	progress  *atomic.Int64 // bytes that the source has read; may be nil
 }
@@ -38,6 +39,7 @@ func (n *Node) compareWith(ctx context.Context, r reading, dirs []string, visit 
 
 	asked := &request{
 		Ask: askListing, Service: r.service, Volumes: []core.VolumeName{r.volume}, Move: r.move, Limited: r.isLimited,
+		Cache: r.cache,
 	}
 	conn, _, err := n.open(ctx, r.source, asked)
 	if err != nil {
@@ -53,7 +55,7 @@ func (n *Node) compareWith(ctx context.Context, r reading, dirs []string, visit 
 	var copies []compare.Listing
 	for _, dir := range dirs {
 		tree := n.treeFor(asked, dir)
-		tree.Scope, tree.FromDisk = r.scope, r.isLimited
+		tree.Scope = r.scope
 		copies = append(copies, tree.List)
 	}
 
@@ -104,7 +106,7 @@ func (n *Node) findListed(ctx context.Context, peer string, asked *request) (str
 
 // treeFor returns a directory of this node, to be read as a request says.
 func (n *Node) treeFor(asked *request, dir string) compare.Tree {
-	tree := compare.Tree{Dir: dir}
+	tree := compare.Tree{Dir: dir, Cache: asked.Cache}
 	if asked.Limited {
 		tree.Pace = func(ctx context.Context, bytes int) error {
 			if bytes == 0 {

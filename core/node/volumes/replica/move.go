@@ -85,7 +85,7 @@ func (n *Node) CompareAhead(
 ) error {
 	err := n.compareArrival(ctx, m, replica, func(ctx context.Context, a *arrival) error {
 		r := a.reading
-		r.progress = progress
+		r.progress, r.cache = progress, compare.RefreshCache // so the pause need not wait for the disk
 		if a.holder == nil {
 			return a.readAhead(ctx, r)
 		}
@@ -97,6 +97,7 @@ func (n *Node) CompareAhead(
 		if err := a.holder.runRound(ctx, a.holder.mayPull); err != nil {
 			return err
 		}
+		r.cache = compare.UseCache
 		return a.readAhead(ctx, r)
 	})
 	if errors.Is(err, errGaveWay) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/node/volumes/message"
+	"github.com/instarhq/instar/core/platform/compare"
 )
 
 // requestTimeout limits a connect, the wait for a request, and that for the store.
@@ -46,6 +47,7 @@ type request struct {
 	Anew    bool              `json:"anew,omitempty"`    // for askCapture: the mirror may be damaged
 	Move    string            `json:"move,omitempty"`    // for askListing: keep the hashes until this move ends
 	Limited bool              `json:"limited,omitempty"` // for askListing: read at Config.VerifyRate
+	Cache   compare.Cache     `json:"cache,omitempty"`   // for askListing; an older source uses its cache
 }
 
 type answer struct {

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,8 +26,9 @@ var errNoRound = errors.New("the copy cannot be updated")
 type verification struct {
 	*holder
 	reading
-	result   *core.VolumeComparison // its Failure names an entry of the volume that cannot be read
-	suspects map[string]suspect     // by path
+	result   *core.VolumeComparison    // its Failure names an entry of the volume that cannot be read
+	suspects map[string]suspect        // by path
+	unequal  map[string][]unequalChunk // of the suspects that are large files, by path
 	damaged  []string
 }
 
@@ -36,6 +38,8 @@ type suspect struct {
 	stamp compare.Stamp
 	seen  time.Time // first with this state and stamp
 	since time.Time // as the source says
+	// isUnreadable: a slot has the entry, and cannot read it. No change of the volume explains that.
+	isUnreadable bool
 }
 
 func (s suspect) isOlderThan(round time.Time) bool {
@@ -68,10 +72,19 @@ func (h *holder) verifyVolumes(ctx context.Context, r reading, attempts int) (re
 		}
 	}
 
-	for range attempts {
-		err := h.compareLater(ctx, all)
+	// Damage can fail all rounds but those of a repair.
+	isFatal := func(err error) bool {
 		isDamaged := slices.ContainsFunc(all, func(v *verification) bool { return len(v.damaged) > 0 })
-		if err != nil && (!isDamaged || !errors.Is(err, errNoRound)) { // damage can fail all rounds but those of a repair
+		awaitsRepair := isDamaged && errors.Is(err, errNoRound)
+		return err != nil && !awaitsRepair
+	}
+	for range attempts {
+		if err := h.compareLater(ctx, all); isFatal(err) {
+			return result, err
+		}
+	}
+	if r.move == "" { // a move compares them in its pause
+		if err := h.compareBusy(ctx, all); isFatal(err) {
 			return result, err
 		}
 	}
@@ -88,7 +101,10 @@ func (h *holder) verifyVolumes(ctx context.Context, r reading, attempts int) (re
 
 func (h *holder) newVerification(r reading, name core.VolumeName, result *core.VolumeComparison) *verification {
 	r.source, r.service, r.volume = h.replica.Source, h.replica.Service, name
-	return &verification{holder: h, reading: r, result: result, suspects: map[string]suspect{}}
+	r.cache = cmp.Or(r.cache, compare.BypassCache)
+	return &verification{
+		holder: h, reading: r, result: result, suspects: map[string]suspect{}, unequal: map[string][]unequalChunk{},
+	}
 }
 
 // compareLater brings all slots up to date, and compares the suspects that have come to rest.
@@ -140,7 +156,7 @@ func (v *verification) settled() (paths []string) {
 	var round time.Time
 	v.locked(func() { round = v.written[v.held.Slot] })
 	for path, s := range v.suspects {
-		if s.isOlderThan(round) {
+		if s.isUnreadable || s.isOlderThan(round) {
 			paths = append(paths, path)
 		}
 	}
@@ -173,6 +189,11 @@ func (v *verification) confirm(ctx context.Context) error {
 	if err := v.read(ctx, compare.Scope{Only: paths}, &found); err != nil {
 		return err
 	}
+	return v.noteDamage(ctx, found)
+}
+
+// noteDamage sets damaged entries aside, and marks them for the repair. The caller holds h.rounds.
+func (v *verification) noteDamage(ctx context.Context, found []difference) error {
 	for _, d := range found {
 		delete(v.suspects, d.Path)
 		v.damaged = append(v.damaged, d.Path)
@@ -196,6 +217,7 @@ func (v *verification) read(ctx context.Context, scope compare.Scope, found *[]d
 
 	r := v.reading
 	r.scope, r.isLimited = scope, r.isLimited && found == nil
+	r.scope.WithChunks = r.move == ""
 	return v.compareWith(ctx, r, dirs, func(row compare.Row) {
 		last, isAsked := before[row.Original.Path]
 		if len(scope.Only) > 0 && !isAsked || !isUnequal(v.result, v.volume, &row) {
@@ -203,10 +225,11 @@ func (v *verification) read(ctx context.Context, scope compare.Scope, found *[]d
 		}
 
 		s := nextSight(last, &row)
-		v.suspects[row.Original.Path] = s
+		v.suspects[row.Original.Path], v.unequal[row.Original.Path] = s, findUnequalChunks(&row)
 		for i, copied := range row.Copies {
 			how := compare.Difference(&row.Original, &copied)
-			if found != nil && how != "" && s.isOlderThan(rounds[i]) {
+			isDamage := copied.Failure != "" || s.isOlderThan(rounds[i])
+			if found != nil && how != "" && isDamage {
 				*found = append(*found, difference{Entry: copied, volume: v.volume, dir: dirs[i], how: how})
 			}
 		}
@@ -224,6 +247,7 @@ func nextSight(last suspect, row *compare.Row) suspect {
 		}
 	}
 
+	s.isUnreadable = slices.ContainsFunc(row.Copies, func(c compare.Entry) bool { return c.Failure != "" })
 	if s.state == last.state && s.stamp == last.stamp && !last.seen.IsZero() {
 		s.seen = last.seen
 	}
