@@ -51,6 +51,8 @@ type BackupRepository struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// Unsaved is that of the latest backup. Older members ignore it.
 	Unsaved []Unsaved `json:"unsaved,omitempty"`
+	// Sizes has the largest parts of the latest backup, with only their volumes and sizes. Older members ignore it.
+	Sizes []BackupPart `json:"sizes,omitempty"`
 }
 
 // BackupScheduledCheck is the key in BackupRepository.Failing for a check of a schedule that could not finish. Damage

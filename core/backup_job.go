@@ -63,6 +63,8 @@ type BackupTransfer struct {
 	// IfEmpty: a source that has files stays as it is. Note is that of the node's last report. Since level 12.
 	IfEmpty bool   `json:"if_empty,omitempty"`
 	Note    string `json:"note,omitempty"`
+	// InPlace: the current data of the volumes is deleted before the fetch. Since level 13.
+	InPlace bool `json:"in_place,omitempty"`
 }
 
 // Name identifies the transfer on its node.
@@ -74,8 +76,8 @@ func (t *BackupTransfer) ID() string { return t.Node + "/" + t.Name() }
 // TransferState is the state of a BackupTransfer.
 type TransferState string
 
-// The states of a transfer. Its node works in TransferSending and TransferFetching, and for a source in
-// TransferRestoring.
+// The states of a transfer. Its node works in TransferSending, TransferChecking, TransferFetching and TransferUndoing,
+// and for a source in TransferRestoring.
 const (
 	TransferWaiting   TransferState = "waiting"
 	TransferSaving    TransferState = "saving" // the snapshot of the volumes is taken
@@ -85,6 +87,11 @@ const (
 	TransferRestoring TransferState = "restoring" // the current data is saved, and replaced
 	TransferDone      TransferState = "done"
 	TransferFailed    TransferState = "failed"
+
+	// Since level 13. The first two precede the fetch of a restore in place.
+	TransferChecking TransferState = "checking" // the node reads all data from the repository, and keeps none
+	TransferStopping TransferState = "stopping" // the users of the volumes end
+	TransferUndoing  TransferState = "undoing"  // a source gets its former files back
 )
 
 // Over reports whether the transfer has ended.
@@ -99,6 +106,8 @@ type BackupStatus struct {
 	Failure string      `json:"failure,omitempty"`
 	// Note says what has become of the files that a restored source had. Since level 12.
 	Note string `json:"note,omitempty"`
+	// Mixed: the source may have a part of its former and of its restored files. Since level 13.
+	Mixed bool `json:"mixed,omitempty"`
 }
 
 // IsFinal reports whether the node has ended its work.
@@ -123,6 +132,8 @@ type BackupRestoreRequest struct {
 
 	Volume          string `json:"volume,omitempty" doc:"Restore only this volume. With if_missing, a source is restored only if it is named here"`
 	KeepDirectories bool   `json:"keep_directories,omitempty" doc:"Use a source that has files as it is"`
+
+	InPlace bool `json:"in_place,omitempty" doc:"Stop the service, and delete the current data of its volumes before the fetch"`
 }
 
 // RestoredServices says how far the services of a restored cluster have come back.

@@ -26,7 +26,8 @@ const (
 //	10 snapshots of frozen programs, and moves of volumes: LevelResilience
 //	11 data that is set aside, and purposes of volume snapshots: LevelKeeping
 //	12 comparisons of copies, and what restores, drills and targets prove: LevelVerified
-const Level = LevelVerified
+//	13 restores that set data aside by a rename, and that are undone as a whole: LevelWhole
+const Level = LevelWhole
 
 // LevelRolling is the level that rolling rollouts came with.
 const LevelRolling = 2
@@ -62,6 +63,9 @@ const LevelKeeping = 11
 
 // LevelVerified is the level at which every node can compare a copy with its volume (I17).
 const LevelVerified = 12
+
+// LevelWhole is the level at which a restore replaces all parts of a service or none.
+const LevelWhole = 13
 
 // ClusterObject is the id of the only Cluster object.
 const ClusterObject = "cluster"

@@ -217,6 +217,8 @@ type VolumeSnapshot struct {
 	Purpose SnapshotPurpose `json:"purpose,omitempty"`
 	// Behind: the service was a member of an ensemble, and not ready. Since level 12.
 	Behind bool `json:"behind,omitempty"`
+	// Renamed: it is no copy. Its restore renames the volumes into it, and its state follows that. Since level 13.
+	Renamed bool `json:"renamed,omitempty"`
 }
 
 // VolumeCopy is one volume in a snapshot.
@@ -265,7 +267,7 @@ type VolumeRestore struct {
 	// From is the node that has the snapshot, if the volumes have moved since; empty: Node has it. Since level 10.
 	From    string   `json:"from,omitempty"`
 	Volumes []string `json:"volumes"` // sorted
-	// the name of the snapshot that is taken first, of the data to replace; empty: there is no such data
+	// the name of the snapshot that gets the data to replace; empty: there is no such data
 	Saved   string      `json:"saved,omitempty"`
 	Rollout string      `json:"rollout,omitempty"` // the rollback that waits for it; empty: none
 	By      string      `json:"by"`
@@ -278,6 +280,13 @@ type VolumeRestore struct {
 	Fetched string `json:"fetched,omitempty"`
 	// Member is set if an ensemble is restored. Since level 12.
 	Member MemberRestore `json:"member,omitzero"`
+	// Renames: the replaced directories become the snapshot Saved, so they need no room. Since level 13.
+	Renames bool `json:"renames,omitempty"`
+	// UsesUp: there is no room for a copy of Snapshot, so its directories become the volumes. Since level 13.
+	UsesUp bool `json:"uses_up,omitempty"`
+	// InPlace is the id of the BackupTransfer that deletes the current data, and then fetches the new one. Fetched is
+	// empty until it has done that. Since level 13.
+	InPlace string `json:"in_place,omitempty"`
 }
 
 // VolumeState is the state of a snapshot or a restore of volumes.
@@ -327,6 +336,9 @@ type VolumeStatus struct {
 	DiskFails bool `json:"disk_fails,omitempty"`
 	// Comparison is that of a move or of a copy. Since level 12.
 	Comparison *VolumeComparison `json:"comparison,omitempty"`
+	// CannotRename and UsesUp are for a restore that Renames, and is ready. Since level 13.
+	CannotRename bool `json:"cannot_rename,omitempty"`
+	UsesUp       bool `json:"uses_up,omitempty"`
 }
 
 // VolumeStatusID is the id of a VolumeStatus: "n1/redis/r12".

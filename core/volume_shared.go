@@ -39,5 +39,8 @@ func (r *VolumeRestore) Has(volume string) bool { return slices.Contains(r.Volum
 // IsActive reports whether the restore has begun and not ended. The zero VolumeRestore is not active.
 func (r *VolumeRestore) IsActive() bool { return r.State != "" && !r.State.Over() }
 
+// AwaitsFetch reports whether a restore in place does not have its data yet.
+func (r *VolumeRestore) AwaitsFetch() bool { return r.InPlace != "" && r.Fetched == "" }
+
 // SnapshotService returns the service to which the snapshot of a restore belongs.
 func (r *VolumeRestore) SnapshotService() string { return cmp.Or(r.FromService, r.Service) }

@@ -83,7 +83,7 @@ func (d *Daemon) backupWorker() *backups.Worker {
 	return &backups.Worker{
 		Node: d.cfg.Node, ClusterID: d.store.ClusterID, State: d.state, CatchUp: d.current, Access: d.backupAccess,
 		Volumes: volumedir.Dir(d.volumesConfig().Dir), ConfigFiles: d.cfg.Files, CacheDir: d.dir.File(datadir.ResticCache),
-		Drivers: d.driversToSave,
+		Drivers: d.driversToSave, Ask: d.askLacks,
 		TempDir: d.dir.File(datadir.Scratch), Sources: new(d.volumesConfig()), Logger: d.log.Named("backups"),
 	}
 }

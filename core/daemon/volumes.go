@@ -6,6 +6,7 @@ import (
 	"net"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/node/volumes/backups"
 	"github.com/instarhq/instar/core/node/volumes/fence"
 	"github.com/instarhq/instar/core/node/volumes/replica"
 	"github.com/instarhq/instar/core/node/volumes/volumecopy"
@@ -47,11 +48,20 @@ func (d *Daemon) startVolumeCopies(context.Context) error {
 	d.volumes = &volumecopy.Exchange{
 		Node: d.cfg.Node, Dir: dir, State: d.state, Current: d.current, Layer: d.mesh.Protocol(mesh.Volume), Logger: logger,
 	}
+	d.volumes.FindLacks = d.backupWorker().FindLacks
 	d.replicas = d.newReplicas(d.volumes.DialReplicas)
 	d.volumes.Replicas = d.replicas.Serve
 	d.features.Volumes.Disks, d.features.Volumes.Holders = d.volumes, d.replicas // the API starts later
 	d.background("transfers of volumes", d.volumes.Run)
 	return nil
+}
+
+// askLacks asks another node what it would lack for a restore.
+func (d *Daemon) askLacks(ctx context.Context, node string, parts []core.BackupTransfer) (backups.Lacks, error) {
+	if d.volumes == nil {
+		return backups.Lacks{}, errors.New("this node is not a member of a cluster")
+	}
+	return d.volumes.AskLacks(ctx, node, parts)
 }
 
 func (d *Daemon) newReplicas(dial func(context.Context, string) (net.Conn, error)) *replica.Node {

@@ -42,7 +42,9 @@ func SourceRestores(r Reader, service string, volumes ...core.VolumeSpec) (trans
 // ReplacedSource returns a source of some volumes whose files are being replaced; empty: none. Nothing starts with it
 // until the whole job has ended, so that no instance sees volumes from different times.
 func ReplacedSource(r Reader, service string, volumes ...core.VolumeSpec) string {
-	replacing := []core.TransferState{core.TransferFetched, core.TransferRestoring, core.TransferDone}
+	replacing := []core.TransferState{
+		core.TransferFetched, core.TransferRestoring, core.TransferDone, core.TransferUndoing,
+	}
 	for _, t := range SourceRestores(r, service, volumes...) {
 		if slices.Contains(replacing, t.State) {
 			return t.Source

@@ -122,7 +122,7 @@ func (a *API) clusterRoutes() []route.Route {
 	return slices.Concat(
 		clusterapi.Members{
 			Node: n.Name, State: a.State, Membership: a.Membership, Commands: a.Nodes, Problems: a.Problems,
-			Copies: a.Features.Volumes.Copies,
+			Copies: a.Features.Volumes.Copies, Restores: a.Features.Backup.Backups.RestoreRisks,
 		}.Routes(),
 		clusterapi.Nodes{
 			State: a.State, Commands: a.Nodes, Problems: a.Problems, Leader: n.Leader, Steady: a.Steady,

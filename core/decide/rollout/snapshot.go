@@ -73,10 +73,13 @@ func (p *planner) prepareSnapshot(r *core.Rollout) (ready bool, failure *core.Fa
 
 // dataFailure returns why the new revision must not start: its snapshot or restore has failed. nil: neither has.
 func (p *planner) dataFailure() *core.Failure {
-	if s := p.v.Data.Snapshot; s != nil && s.State == core.VolumeFailed {
+	s, r := p.v.Data.Snapshot, p.v.Data.Restore
+	isUnsaved, isUnrestored := s != nil && s.State == core.VolumeFailed, r != nil && r.State == core.VolumeFailed
+	followsRestore := isUnrestored && s != nil && s.Renamed
+	switch {
+	case isUnsaved && !followsRestore:
 		return &core.Failure{Message: fmt.Sprintf("snapshot %s of its volumes: %s", s.ID(), s.Failure)}
-	}
-	if r := p.v.Data.Restore; r != nil && r.State == core.VolumeFailed {
+	case isUnrestored:
 		return &core.Failure{Message: fmt.Sprintf("its data does not come back from snapshot %s: %s", r.Snapshot, r.Failure)}
 	}
 	return nil

@@ -23,6 +23,8 @@ func (f *Feature) SaveForTransfer(tx *state.Tx, meta core.Meta, t *core.BackupTr
 // RestoreFetched is RestoreVolumes for data that a node has fetched from a backup, and returns the name of the restore.
 // While no instance runs, it does not wait for a rollout, which may itself wait for the data. It writes nothing if it
 // returns CodeUnavailable; after another error, tx must not be committed.
+//
+// For a transfer in place, call it before the fetch. The restore then stops the users, and waits for Fetched.
 func (f *Feature) RestoreFetched(tx *state.Tx, meta core.Meta, backup string, t *core.BackupTransfer) (string, error) {
 	if err := checkTurn(tx, t.Service, state.VolumesAtRest(tx, t.Service) || isRollingBack(tx, t.Service)); err != nil {
 		return "", err
@@ -38,13 +40,27 @@ func (f *Feature) RestoreFetched(tx *state.Tx, meta core.Meta, backup string, t 
 		return "", core.Errorf(core.CodeConflict, "the volumes of %s have moved to node %s", t.Service, node).
 			WithHint("restore again")
 	}
-	restore, _, err := f.restoreTo(tx, meta, &from, nil, nil)
+
+	restore, err := f.newFetchedRestore(tx, meta, &from, t)
 	if err != nil {
 		return "", err
 	}
-	restore.Fetched = t.Name()
 	state.VolumeRestores.Put(tx, t.Service, restore)
 	return restore.Name, nil
+}
+
+func (f *Feature) newFetchedRestore(
+	tx *state.Tx, meta core.Meta, from *core.VolumeSnapshot, t *core.BackupTransfer,
+) (core.VolumeRestore, error) {
+	if t.InPlace {
+		restore, _, err := f.claimVolumes(tx, meta, from, nil)
+		restore.InPlace = t.ID()
+		return restore, err
+	}
+
+	restore, _, err := f.restoreTo(tx, meta, from, nil, nil)
+	restore.Fetched = t.Name()
+	return restore, err
 }
 
 func checkTurn(r state.Reader, service string, despiteRollout bool) error {

@@ -12,7 +12,7 @@ import (
 )
 
 // RestoreVolumes requests that the data of a service's volumes is replaced with that of a snapshot; without names, for
-// all volumes in the snapshot. A snapshot of the current data is taken first.
+// all volumes in the snapshot. The current data becomes a snapshot.
 func (f *Feature) RestoreVolumes(
 	ctx context.Context, meta core.Meta, service, snapshot string, names []string,
 ) (core.VolumeRestore, error) {
@@ -61,12 +61,44 @@ func isRollingBack(r state.Reader, service string) bool {
 	return current.Recreate && current.Phase == core.RolloutRollingBack
 }
 
-// restoreTo writes a restore, and the snapshot of the replaced data that is taken before it. begun is the rollout that
-// waits for both; nil: none.
+// restoreTo writes a restore, and the snapshot that gets the replaced data. begun is the rollout that waits for both;
+// nil: none.
 func (f *Feature) restoreTo(
 	tx *state.Tx, meta core.Meta, from *core.VolumeSnapshot, names []string, begun *core.Rollout,
 ) (core.VolumeRestore, *core.VolumeSnapshot, error) {
-	refused := func(format string, args ...any) (core.VolumeRestore, *core.VolumeSnapshot, error) {
+	restore, replaced, err := f.claimVolumes(tx, meta, from, names)
+	if err != nil {
+		return restore, nil, err
+	}
+	if begun != nil {
+		restore.Rollout = begun.ID()
+	}
+
+	var saved *core.VolumeSnapshot
+	if len(replaced) > 0 {
+		s := f.newVolumeSnapshot(tx, meta, from.Service, replaced)
+		s.Reason, s.Purpose = core.ReasonBeforeRestore+from.Name, core.PurposeUndo
+		s.Renamed = state.HasLevel(tx, core.LevelWhole)
+		if begun != nil {
+			s.Rollout = begun.ID()
+			if name := rollout.RolloutSnapshot(begun); state.VolumeSnapshots.Seq(tx,
+				core.VolumeSnapshotID(s.Service, name)) == 0 {
+				s.Name = name // else a deleted service has left a snapshot with this name
+			}
+		}
+		state.VolumeSnapshots.Put(tx, s.ID(), s)
+		saved, restore.Saved, restore.Renames = &s, s.Name, s.Renamed
+	}
+
+	state.VolumeRestores.Put(tx, from.Service, restore)
+	return restore, saved, nil
+}
+
+// claimVolumes returns a restore, and the volumes whose data it replaces. It writes those that get a new directory.
+func (f *Feature) claimVolumes(
+	tx *state.Tx, meta core.Meta, from *core.VolumeSnapshot, names []string,
+) (core.VolumeRestore, []core.Volume, error) {
+	refused := func(format string, args ...any) (core.VolumeRestore, []core.Volume, error) {
 		return core.VolumeRestore{}, nil, core.Errorf(core.CodeConflict, format, args...).
 			WithObject(core.KindVolumeSnapshot, from.ID())
 	}
@@ -90,9 +122,6 @@ func (f *Feature) restoreTo(
 		Format: core.Format, Service: from.Service, Name: planning.RandomText(), Node: from.Node, Snapshot: from.Name,
 		By: meta.Principal, Reason: meta.Reason,
 		State: core.VolumeWaiting, Created: now,
-	}
-	if begun != nil {
-		restore.Rollout = begun.ID()
 	}
 	if node := nodeAfterMove(tx, from); node != "" {
 		restore.Node, restore.From = node, from.Node
@@ -134,26 +163,11 @@ func (f *Feature) restoreTo(
 			replaced = append(replaced, vol)
 		}
 	}
-	var saved *core.VolumeSnapshot
-	if len(replaced) > 0 {
-		s := f.newVolumeSnapshot(tx, meta, from.Service, replaced)
-		s.Reason, s.Purpose = core.ReasonBeforeRestore+from.Name, core.PurposeUndo
-		if begun != nil {
-			s.Rollout = begun.ID()
-			if name := rollout.RolloutSnapshot(begun); state.VolumeSnapshots.Seq(tx,
-				core.VolumeSnapshotID(s.Service, name)) == 0 {
-				s.Name = name // else a deleted service has left a snapshot with this name
-			}
-		}
-		state.VolumeSnapshots.Put(tx, s.ID(), s)
-		saved, restore.Saved = &s, s.Name
-	}
-	state.VolumeRestores.Put(tx, from.Service, restore)
-	return restore, saved, nil
+	return restore, replaced, nil
 }
 
-// RollbackWithData is Rollback, and it also restores the data as the revision left it. A snapshot of the current data
-// is taken first.
+// RollbackWithData is Rollback, and it also restores the data as the revision left it. The current data becomes a
+// snapshot.
 func (f *Feature) RollbackWithData(ctx context.Context, meta core.Meta, service string, to int) (core.Applied, error) {
 	var restore core.VolumeRestore
 	applied, err := f.Engine.UpdateService(ctx, meta, service, func(s *deploy.ServiceTx) (rollout.Change, error) {

@@ -21,9 +21,10 @@ func (s *step) jointRestores(own *core.VolumeRestore) (all []core.VolumeRestore)
 	return all
 }
 
-// undoState returns the state of the snapshot that is taken before a restore; VolumeSaved if it needs none.
+// undoState returns the state of the snapshot that is taken before a restore; VolumeSaved if it needs none, or
+// takes it itself.
 func (s *step) undoState(r *core.VolumeRestore) core.VolumeState {
-	if r.Saved == "" {
+	if r.Saved == "" || r.Renames {
 		return core.VolumeSaved
 	}
 	saved, _ := state.VolumeSnapshots.Get(s.tx, core.VolumeSnapshotID(r.Service, r.Saved))
@@ -73,7 +74,8 @@ func (s *step) advanceMembers(own *core.VolumeRestore) {
 	}
 }
 
-// replaceData lets all members replace their data. They have stopped, and their current data is saved (I15).
+// replaceData lets all members replace their data. They have stopped, and their current data is saved, or will be
+// renamed (I15).
 func (s *step) replaceData(all []core.VolumeRestore) {
 	for _, r := range all {
 		r.State = core.VolumeRestoring

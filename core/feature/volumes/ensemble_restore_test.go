@@ -49,7 +49,8 @@ func putMember(tx *state.Tx, name string, waits bool) {
 	})
 }
 
-// report writes what the node says about the restores of some members, and about their snapshots; empty: nothing.
+// report writes what the node says about the restores of some members, and about their snapshots; empty: nothing. It
+// cannot rename the volumes, so it copies them.
 func (c restoring) report(restore, undo core.VolumeState, members ...string) {
 	c.put(func(tx *state.Tx) {
 		for _, name := range members {
@@ -57,6 +58,7 @@ func (c restoring) report(restore, undo core.VolumeState, members ...string) {
 			for job, done := range map[string]core.VolumeState{r.Name: restore, r.Saved: undo} {
 				if done != "" {
 					status := core.VolumeStatus{Format: 1, Node: "n1", Service: name, Job: job, State: done}
+					status.CannotRename = done == core.VolumeReady
 					state.VolumeStatuses.Put(tx, core.VolumeStatusID("n1", name, job), status)
 				}
 			}
@@ -146,5 +148,27 @@ func TestMemberWithNewerDataStaysDown(t *testing.T) {
 		c.report(core.VolumeRestored, "", "pg-1", "pg-2")
 		<-time.After(time.Hour)
 		c.want("restored free", "restored free", "failed")
+	})
+}
+
+func TestMembersRenameTheirDataWhenAllHaveStopped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newRestoring(t, "")
+		prepare := func(member string) {
+			c.put(func(tx *state.Tx) {
+				r, _ := state.VolumeRestores.Get(tx, member)
+				status := core.VolumeStatus{Format: 1, Node: "n1", Service: member, Job: r.Name, State: core.VolumeReady}
+				state.VolumeStatuses.Put(tx, core.VolumeStatusID("n1", member, r.Name), status)
+			})
+		}
+
+		prepare("pg-1")
+		prepare("pg-2")
+		c.want("ready", "ready", "waiting")
+		prepare("pg-3")
+		c.stop("pg-1", "pg-2")
+		c.want("ready", "ready", "ready stops")
+		c.stop("pg-3")
+		c.want("restoring", "restoring", "restoring")
 	})
 }

@@ -23,6 +23,11 @@ func hasRetention(v *core.VolumeSnapshot) bool {
 func (s *step) prune(all []core.VolumeSnapshot) {
 	limit, newer := s.volumeSnapshotLimit(), map[series]int{}
 	for _, v := range slices.Backward(all) {
+		if v.Renamed && v.State == core.VolumeFailed {
+			s.forgetUnfinished(&v)
+			continue
+		}
+
 		purpose := v.EffectivePurpose()
 		isKept := func(c core.VolumeCopy) bool { return newer[series{purpose, c.Name}] < limit }
 

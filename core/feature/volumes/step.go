@@ -15,6 +15,8 @@ type step struct {
 	now     time.Time
 	// leadsSince is when this leader began to watch the nodes; zero in a command.
 	leadsSince time.Time
+	// setAside has the sizes of the data that a restore has just renamed.
+	setAside []core.VolumeCopy
 }
 
 func (s *step) run() {
@@ -31,6 +33,9 @@ func (s *step) run() {
 	}
 	if restore.Member.Held {
 		s.advanceMembers(&restore)
+	}
+	for i := range all {
+		s.followRestore(&all[i])
 	}
 	s.prune(all)
 	move, _ := state.VolumeMoves.Get(s.tx, s.service)
@@ -54,6 +59,12 @@ func (s *step) takeStatus(node, job string) (core.VolumeStatus, bool) {
 
 // advanceVolumeSnapshot does the next step of a snapshot, if that can be done now.
 func (s *step) advanceVolumeSnapshot(v *core.VolumeSnapshot) {
+	if v.Renamed && !v.State.Over() { // see followRestore
+		if why := s.obsoleteReason(v); why != "" && v.State == core.VolumeReady {
+			s.endVolumeSnapshot(v, core.VolumeFailed, why)
+		}
+		return
+	}
 	if why := state.WhyUnavailable(s.tx, v.Node, core.NodeDown); why != "" && !v.State.Over() {
 		state.VolumeStatuses.Delete(s.tx, core.VolumeStatusID(v.Node, s.service, v.Name))
 		s.endVolumeSnapshot(v, core.VolumeFailed, why)
@@ -137,20 +148,25 @@ func (s *step) advanceRestore(r *core.VolumeRestore) {
 		state.VolumeStatuses.Delete(s.tx, core.VolumeStatusID(r.Node, s.service, r.Name))
 		r.State, r.Failure = core.VolumeFailed, why
 	}
+	if why := s.whyNotFetched(r); why != "" {
+		state.VolumeStatuses.Delete(s.tx, core.VolumeStatusID(r.Node, s.service, r.Name))
+		r.State, r.Failure = core.VolumeFailed, why
+	}
+
 	switch r.State {
 	case core.VolumeReady:
 		saved, there := state.VolumeSnapshots.Get(s.tx, core.VolumeSnapshotID(s.service, r.Saved))
 		switch {
 		case r.Saved != "" && (!there || saved.State == core.VolumeFailed):
 			r.State, r.Failure = core.VolumeFailed, fmt.Sprintf("the data that it would replace is not saved: %s", saved.Failure)
-		case r.Saved != "" && saved.State != core.VolumeSaved:
+		case s.undoState(r) != core.VolumeSaved:
 		case r.Member.Held: // see advanceMembers
 		case s.freeData(r.Has, "its data goes back to snapshot "+state.VolumeSnapshotName(r)):
 			r.State, reason = core.VolumeRestoring, "no instance uses the data"
 		}
 	case core.VolumeWaiting, core.VolumeRestoring:
 		if status, done := s.takeStatus(r.Node, r.Name); done {
-			r.State, r.Failure = status.State, status.Failure
+			s.acceptRestoreStep(r, &status)
 		}
 	}
 	if r.State == before.State {
@@ -162,6 +178,7 @@ func (s *step) advanceRestore(r *core.VolumeRestore) {
 	if r.State == core.VolumeRestored {
 		s.clearBackoff(state.VolumeGroup(s.tx, s.service)) // instances have failed with other data, or without any
 		s.endRestoredLosses(r)
+		s.removeUsedUp(r)
 	}
 	state.VolumeRestores.Put(s.tx, s.service, *r)
 	s.tx.Describe(stateVerbs[r.State], reason)

@@ -30,6 +30,10 @@ func (e NotFreezableError) Error() string { return e.Cause.Error() }
 var ErrUnsettled = errors.New("an instance is starting or stopping")
 
 func (n *Node) volumeSnapshotStep(dir volumedir.Dir, s *core.VolumeSnapshot) volumeStep {
+	if s.Renamed && !s.State.Over() {
+		return nil // its restore does the work
+	}
+
 	switch s.State {
 	case core.VolumeWaiting:
 		return func(ctx context.Context) (core.VolumeStatus, error) {

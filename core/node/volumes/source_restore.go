@@ -41,18 +41,32 @@ func (v *Config) FetchSource(
 func (v *Config) ReplaceSource(ctx context.Context, view *state.View, t *core.BackupTransfer) (string, error) {
 	n, root := &Node{Config: *v, Name: t.Node}, volumedir.Dir(v.Dir)
 	use, err := n.findRestored(view, t)
+	switch {
+	case err != nil: // an attempt before a crash may have moved files
+		return "", root.AbortSource(t.Name(), err)
+	case t.Snapshot == "":
+		return "", root.WriteUse(use)
+	}
+
+	aside, err := root.ReplaceSource(ctx, t.Name(), use.Resolved)
 	if err != nil {
 		return "", err
 	}
-
-	aside := ""
-	if t.Snapshot != "" {
-		aside, err = root.ReplaceSource(ctx, t.Name(), use.Resolved)
-		if err != nil {
-			return "", err
-		}
+	if err := root.WriteRestoredUse(t.Name(), use); err != nil {
+		return "", root.AbortSource(t.Name(), err)
 	}
-	return aside, root.WriteUse(use)
+	return aside, nil
+}
+
+// CheckSource returns the directory that a transfer would replace, or why it cannot do that. The directory is empty if
+// the source would stay as it is.
+func (v *Config) CheckSource(view *state.View, t *core.BackupTransfer) (dir string, err error) {
+	n := &Node{Config: *v, Name: t.Node}
+	use, err := n.findRestored(view, t)
+	if err != nil || n.whyKept(t, use) != "" {
+		return "", err
+	}
+	return use.Resolved, volumedir.CheckSourceMounts(use.Resolved)
 }
 
 // findRestored returns the use of the source that a transfer restores. A restore writes only where an instance of the

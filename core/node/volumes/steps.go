@@ -38,6 +38,7 @@ func (n *Node) syncVolumeJobs(ctx context.Context) {
 			return n.restoreStep(dir, &current)
 		})
 	}
+	n.Go(func() { n.clearRestores(ctx, dir) })
 	if n.Copier == nil {
 		return
 	}

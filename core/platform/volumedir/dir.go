@@ -134,23 +134,28 @@ func (d Dir) measureSnapshot(s *core.VolumeSnapshot) ([]core.VolumeCopy, error) 
 	whole, _ := d.snapshotPaths(s.Service, s.Name)
 	var copies []core.VolumeCopy
 	for _, v := range s.Volumes {
-		sum := core.VolumeCopy{Name: v.Name, Number: v.Number}
-		var used Tally
-		err := Walk(filepath.Join(whole, v.Name), func(f Found) error {
-			used.Add(f.Stat)
-			if !f.Info.IsDir() {
-				sum.Files++
-			}
-			return nil
-		})
+		sum, err := measureTree(filepath.Join(whole, v.Name))
 		if err != nil {
 			return nil, err
 		}
 
-		sum.Bytes = used.Bytes
+		sum.Name, sum.Number = v.Name, v.Number
 		copies = append(copies, sum)
 	}
 	return copies, nil
+}
+
+func measureTree(dir string) (sum core.VolumeCopy, err error) {
+	var used Tally
+	err = Walk(dir, func(f Found) error {
+		used.Add(f.Stat)
+		if !f.Info.IsDir() {
+			sum.Files++
+		}
+		return nil
+	})
+	sum.Bytes = used.Bytes
+	return sum, err
 }
 
 // Remove deletes a snapshot. It returns no error if the snapshot does not exist.
@@ -204,7 +209,17 @@ func (d Dir) CheckRestore(r *core.VolumeRestore, numbers map[string]int) error {
 	return d.CheckVolumeRoom(needs)
 }
 
-func checkRestorable(path string) error { return cmp.Or(checkReplaceable(path), CheckNoMounts(path)) }
+func checkRestorable(path string) error {
+	return cmp.Or(checkReplaceable(path), checkNotMounted(path), CheckNoMounts(path))
+}
+
+func checkNotMounted(path string) error {
+	if info, _ := statx(path); info.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 { // it may be missing
+		return core.Errorf(core.CodeUnsupported,
+			"%s is a mount point, which a restore cannot replace: mount its parent directory instead", path)
+	}
+	return nil
+}
 
 func checkReplaceable(path string) error {
 	if info, err := os.Lstat(path); err == nil && !info.IsDir() {
@@ -214,9 +229,9 @@ func checkReplaceable(path string) error {
 	return nil
 }
 
-// Restore replaces the data of volumes with that of a snapshot. No instance may use the volumes. Each volume has either
-// all of its old data or all of the snapshot's. After a crash, call Restore again. numbers has the current number of
-// each volume.
+// Restore replaces the data of volumes with that of a snapshot, and deletes their former data. A Switch keeps it.
+// No instance may use the volumes. Each volume has either all of its old data or all of the snapshot's. After a crash,
+// call Restore again. numbers has the current number of each volume.
 func (d Dir) Restore(ctx context.Context, r *core.VolumeRestore, numbers map[string]int) error {
 	if r.Fetched != "" {
 		return d.restoreFetched(ctx, r, numbers)

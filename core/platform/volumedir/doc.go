@@ -2,7 +2,7 @@
 // a directory. The agent calls the package, which does not use the store.
 //
 //	SERVICE/VOLUME/NUMBER              a volume; the number increases when a removed volume is created again
-//	SERVICE/VOLUME/.restore-JOB        staging directory of a restore: first the new data, then the replaced data
+//	SERVICE/VOLUME/.restore-JOB        staging directory of a restore: see Switch and Dir.Restore
 //	SERVICE/VOLUME/.mirror-NODE/SLOT   what this node sends to the copy on another node
 //	SERVICE/VOLUME/.replica/SLOT       this node's copy of another node's volume
 //	.replicas/SERVICE.json             says which slot of that copy is whole

@@ -50,6 +50,12 @@ func (d Dir) setIdentity(path, identity string) {
 }
 
 func (d Dir) aliasFile(path string) (string, error) {
+	birth, err := birthOf(path)
+	return filepath.Join(string(d)+".created", ".aliases", birth), err
+}
+
+// birthOf returns the inode of a directory and the time of its creation. A rename changes neither.
+func birthOf(path string) (string, error) {
 	var stat unix.Stat_t
 	if err := unix.Stat(path, &stat); err != nil {
 		return "", &fs.PathError{Op: "stat", Path: path, Err: err}
@@ -57,6 +63,5 @@ func (d Dir) aliasFile(path string) (string, error) {
 
 	var more unix.Statx_t
 	_ = unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_BTIME, &more) // old kernels know no time of birth
-	name := fmt.Sprintf("%d-%d.%d", stat.Ino, more.Btime.Sec, more.Btime.Nsec)
-	return filepath.Join(string(d)+".created", ".aliases", name), nil
+	return fmt.Sprintf("%d-%d.%d", stat.Ino, more.Btime.Sec, more.Btime.Nsec), nil
 }

@@ -52,6 +52,19 @@ func IsRemote(dir string) bool {
 	return unix.Statfs(dir, &system) == nil && slices.Contains(types, uint32(system.Type)) // magic numbers have 32 bits
 }
 
+// CheckSourceMounts returns an error if a file system is mounted in a source. A restore would move it with the files.
+func CheckSourceMounts(source string) error {
+	names, err := mountsIn(source)
+	if err != nil || len(names) == 0 {
+		return err
+	}
+	return errMountPoint(filepath.Join(source, names[0]))
+}
+
+func errMountPoint(path string) error {
+	return fmt.Errorf("%s is a mount point; unmount it, and restore again", path)
+}
+
 // checkMovable returns an error if a program writes to a file of a source, or if a file system is mounted in it. Both
 // would move with the files.
 func checkMovable(ctx context.Context, source string) error {
@@ -69,7 +82,7 @@ func checkMovable(ctx context.Context, source string) error {
 		err := unix.Statx(unix.AT_FDCWD, f.Path, unix.AT_SYMLINK_NOFOLLOW, unix.STATX_INO, &info)
 		path := filepath.Join(source, f.Name)
 		if info.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 {
-			return fmt.Errorf("%s is a mount point; unmount it, and restore again", path)
+			return errMountPoint(path)
 		}
 		if pid, isOpen := writers[openFileOf(&info)]; isOpen {
 			return fmt.Errorf("process %s writes to %s; end it, and restore again", pid, path)

@@ -22,7 +22,8 @@ const (
 	workFetching = "fetching" // restic writes there
 	workNew      = "new"      // what the source gets
 	workLeaving  = "leaving"  // a part of what the source had
-	workReplaced = "replaced" // all that it had
+	workReplaced = "replaced" // all that it had, with the owner and the mode of its directory
+	workChanged  = "changed"  // what it had got, if a program has changed that before the restore was undone
 )
 
 // workPrefix begins the name of a work directory in or beside a source.
@@ -44,6 +45,11 @@ type replacement struct {
 	Work    string `json:"work"`
 	Created bool   `json:"created,omitempty"` // the source exists only because Work is in it
 	Done    bool   `json:"done,omitempty"`
+	// KeepsWork: Work stays until EndTransfer. Before level 13, it was deleted when the source had its data.
+	KeepsWork bool `json:"keeps_work,omitempty"`
+	// WasMissing: the source did not exist. FormerUse is nil until the restore records its use.
+	WasMissing bool       `json:"was_missing,omitempty"`
+	FormerUse  *formerUse `json:"former_use,omitempty"`
 }
 
 func (d Dir) replacementFile(transfer string) string {
@@ -73,6 +79,7 @@ func (d Dir) FetchSource(f SourceFetch) error {
 	}
 
 	r := d.planReplacement(&f)
+	r.WasMissing = !isPresent(f.Source)
 	if err := d.makeDirectories(0o700, fetchedDir, f.Transfer); err != nil {
 		return err
 	}
@@ -144,29 +151,34 @@ func canRename(from, to string) bool {
 // ReplaceSource gives a source its fetched data, with the owner and the mode of the directory. It returns where the
 // former files are; empty: there were none. After a crash, call it again. If a move fails, it undoes the others.
 func (d Dir) ReplaceSource(ctx context.Context, transfer, source string) (aside string, err error) {
-	r, err := d.readReplacement(transfer)
+	r, err := d.replaceSource(ctx, transfer, source)
 	if err != nil {
-		return "", fmt.Errorf("the fetched data is gone: %w", err)
-	}
-	if r.Source != source {
-		return "", fmt.Errorf("the data was fetched for %s, and the source is %s now", r.Source, source)
+		return "", d.AbortSource(transfer, err)
 	}
 
-	if !r.Done {
-		if err := r.exchange(ctx); err != nil {
-			return "", err
-		}
-		r.Done = true
-		if err := d.writeReplacement(transfer, r); err != nil {
-			return "", fmt.Errorf("%s has its data, and its former files are in %s, but: %w", source, r.Work, err)
-		}
-	}
-
-	_ = r.removeWork() // EndTransfer retries
-	if replaced := filepath.Join(r.Work, workReplaced); isPresent(replaced) {
+	if replaced := filepath.Join(r.Work, workReplaced); !isBare(replaced) {
 		return replaced, nil
 	}
 	return "", nil
+}
+
+func (d Dir) replaceSource(ctx context.Context, transfer, source string) (replacement, error) {
+	r, err := d.readReplacement(transfer)
+	switch {
+	case err != nil:
+		return r, fmt.Errorf("the fetched data is gone: %w", err)
+	case r.Source != source:
+		return r, fmt.Errorf("the data was fetched for %s, and the source is %s now", r.Source, source)
+	case r.Done && !r.KeepsWork:
+		return r, nil
+	}
+
+	// Only the directories say whether that is done, because UndoSource writes no file.
+	if err := r.exchange(ctx); err != nil {
+		return r, err
+	}
+	r.Done, r.KeepsWork = true, true
+	return r, d.writeReplacement(transfer, r)
 }
 
 func (r *replacement) exchange(ctx context.Context) error {
@@ -187,17 +199,10 @@ func (r *replacement) exchange(ctx context.Context) error {
 	}
 	defer source.close()
 
-	err = r.moveOut(ctx, source, work)
-	if err == nil {
-		err = moveIn(fetched, source)
+	if err := r.moveOut(ctx, source, work); err != nil {
+		return err
 	}
-	if err == nil {
-		return nil
-	}
-	if failure := moveBack(source, work); failure != nil {
-		return fmt.Errorf("%w; former files of %s are left in %s: %w", err, r.Source, r.Work, failure)
-	}
-	return fmt.Errorf("%s is unchanged: %w", r.Source, err)
+	return moveIn(fetched, source)
 }
 
 // moveOut sets the files of the source aside, unless that is done.
@@ -215,6 +220,9 @@ func (r *replacement) moveOut(ctx context.Context, source, work pinned) error {
 	if err := moveEntries(source.path("."), work.path(workLeaving)); err != nil {
 		return err
 	}
+	if err := copyOwnership(source.path("."), work.path(workLeaving)); err != nil {
+		return err
+	}
 	return durable.Rename(work.path(workLeaving), work.path(workReplaced))
 }
 
@@ -230,22 +238,6 @@ func moveIn(fetched *os.File, source pinned) error {
 		return err
 	}
 	return source.Sync()
-}
-
-// moveBack undoes moveIn and moveOut.
-func moveBack(source, work pinned) error {
-	if isPresent(work.path(workReplaced)) {
-		if err := moveEntries(source.path("."), work.path(workNew)); err != nil {
-			return err
-		}
-		if err := durable.Rename(work.path(workReplaced), work.path(workLeaving)); err != nil {
-			return err
-		}
-	}
-	if !isPresent(work.path(workLeaving)) {
-		return nil
-	}
-	return moveEntries(work.path(workLeaving), source.path("."))
 }
 
 // moveEntries moves the data of one directory into another. It replaces no file.
@@ -293,7 +285,7 @@ func (r *replacement) removeWork() error {
 		}
 	}
 
-	mayBeEmpty := []string{work.path(workLeaving), work.path(workReplaced), r.Work}
+	mayBeEmpty := []string{work.path(workLeaving), work.path(workReplaced), work.path(workChanged), r.Work}
 	if r.Created && !r.Done {
 		mayBeEmpty = append(mayBeEmpty, r.Source)
 	}

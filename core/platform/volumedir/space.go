@@ -226,11 +226,14 @@ func (t *Tally) Add(stat *syscall.Stat_t) {
 }
 
 // diskUsage returns what a directory uses; nothing if it does not exist.
-func diskUsage(dir string) (Usage, error) {
+func diskUsage(dir string) (Usage, error) { return usageUntil(context.Background(), dir) }
+
+// usageUntil is diskUsage that stops when ctx ends.
+func usageUntil(ctx context.Context, dir string) (Usage, error) {
 	var sum Tally
 	err := Walk(dir, func(f Found) error {
 		sum.Add(f.Stat)
-		return nil
+		return ctx.Err()
 	})
 	if errors.Is(err, fs.ErrNotExist) {
 		return sum.Usage, nil

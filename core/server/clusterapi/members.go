@@ -33,6 +33,7 @@ type Members struct {
 	Commands   NodeCommands
 	Problems   *problems.Finder
 	Copies     func(context.Context) []core.VolumeReplicaView // asks the members for the ages of their copies
+	Restores   func(context.Context) []core.Risk              // asks the nodes whether they could restore their data
 }
 
 type tokenInput struct {
@@ -151,14 +152,15 @@ func (h Members) status(ctx context.Context, _ *struct{}) (core.ClusterStatus, e
 
 func (h Members) check(ctx context.Context, _ *struct{}) (core.ClusterCheck, error) {
 	if h.Membership == nil {
-		return core.ClusterCheck{Risks: losses.CheckStandalone(h.State.View(), h.Node, h.Problems.Now())}, nil
+		risks := losses.CheckStandalone(h.State.View(), h.Node, h.Problems.Now())
+		return core.ClusterCheck{Risks: append(risks, h.Restores(ctx)...)}, nil
 	}
 	status, err := h.Membership.Status(ctx)
 	if err != nil {
 		return core.ClusterCheck{}, err
 	}
 	facts := losses.Facts{Status: &status, Copies: h.Copies(ctx), View: h.State.View(), Now: h.Problems.Now()}
-	return core.ClusterCheck{Risks: losses.Check(&facts)}, nil
+	return core.ClusterCheck{Risks: append(losses.Check(&facts), h.Restores(ctx)...)}, nil
 }
 
 // init begins a cluster with the state of this node.

@@ -16,7 +16,7 @@ import (
 func (u commands) backupRestoreCommand() *cli.Command {
 	return &cli.Command{
 		Name: "restore", Usage: "restore the data of a service, or with -all a lost cluster", ArgsUsage: "[SERVICE]",
-		Description: "The current data of the service is saved as a snapshot first. The files of a host directory\n" +
+		Description: "The current data of the service becomes a volume snapshot. The files of a host directory\n" +
 			"are set aside. With -all, the exit code is 0 only if all that served at the backup serves again.\n\n" +
 			"Examples:\n  instar backup restore db -from 2026-12-24\n" +
 			"  instar backup restore -all -repository s3:https://store.example/backups -password-file password",
@@ -28,6 +28,7 @@ func (u commands) backupRestoreCommand() *cli.Command {
 			&cli.BoolFlag{Name: "keep-directories", Usage: "use host directories that have files as they are"},
 			&cli.BoolFlag{Name: "plan", Usage: "only say which data the service would get, and where newer data is"},
 			&cli.BoolFlag{Name: "accept-older", Usage: "restore although a copy has newer data, which is set aside"},
+			&cli.BoolFlag{Name: "in-place", Usage: "on a disk without room: stop, delete the current data, then fetch"},
 			&cli.BoolFlag{Name: "all", Usage: "on an empty node: restore the cluster, its secrets and all data"},
 			&cli.StringFlag{Name: "repository", Usage: "with -all: the `ADDRESS` of the repository"},
 			&cli.BoolFlag{Name: "without-secrets", Usage: "with -all: do not restore the secrets; you must set them again"},
@@ -47,6 +48,9 @@ func (u commands) backupRestore(c *cli.Context, api *client.Client) error {
 	if c.Bool("all") && c.IsSet("volume") {
 		return ui.Usage("-volume is for one service")
 	}
+	if c.Bool("all") && c.Bool("in-place") {
+		return ui.Usage("-in-place is for one service")
+	}
 	if c.Bool("all") {
 		return u.restoreSite(c, api)
 	}
@@ -63,6 +67,7 @@ func (u commands) backupRestore(c *cli.Context, api *client.Client) error {
 	how := core.BackupRestoreRequest{
 		From: backupChoice(c.String("from")), Node: c.String("node"), As: c.String("as"), Plan: true,
 		AcceptOlder: c.Bool("accept-older"), Volume: c.String("volume"), KeepDirectories: c.Bool("keep-directories"),
+		InPlace: c.Bool("in-place"),
 	}
 	plan, err := api.RestoreFromBackup(c.Context, connect.Write(c), service, how)
 	if err != nil {
@@ -73,6 +78,10 @@ func (u commands) backupRestore(c *cli.Context, api *client.Client) error {
 	for _, t := range plan.Transfers {
 		report.Note("%s (%s) goes from backup %s to node %s", t.Text(), table.Size(t.Bytes), plan.Backup, t.Node)
 		switch {
+		case t.InPlace:
+			report.Plan(t.Service, placeOf(&t.BackupPart))
+			report.Warn("the current data of %s is deleted for good, and %s is down until the fetch has ended",
+				t.Text(), t.Service)
 		case t.IsManaged():
 			report.Plan(t.Service, placeOf(&t.BackupPart))
 		case t.IfEmpty:

@@ -135,6 +135,9 @@ func (u commands) restoreEnsemble(c *cli.Context, api *client.Client, name, snap
 		if undo != "" {
 			u.Say("  what it replaced is snapshot %s\n", undo)
 		}
+		for i := range restores {
+			u.sayUsedUp(&restores[i])
+		}
 		return nil
 	})
 }

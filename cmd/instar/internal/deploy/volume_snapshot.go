@@ -49,7 +49,7 @@ func (u commands) volumeRestoreCommand() *cli.Command {
 	return &cli.Command{
 		Name: "restore", Usage: "put a volume back to a snapshot, or all volumes of a service",
 		ArgsUsage: "SERVICE[/VOLUME] SNAPSHOT",
-		Description: "The data of today is saved as a snapshot first. The service's instance is replaced by a new " +
+		Description: "The current data becomes a snapshot, too. The service's instance is replaced by a new " +
 			"one, which finds the data of the snapshot.\n\n" +
 			"Example:\n  instar volume restore redis r12",
 		Flags: append(dataFlags(), ui.YesFlag()), Action: u.volumeRestore,
@@ -337,6 +337,9 @@ func (u commands) rollbackWithData(c *cli.Context, api *client.Client, service s
 	if err := u.awaitRestore(c, api, a.Restore); err != nil {
 		return err
 	}
+	if !ui.ForPrograms(c) {
+		u.sayUsedUp(a.Restore)
+	}
 	sayRestored(c.Context, api, follow.NewDataReport(u.UI, c, api), a.Restore)
 	return nil
 }
@@ -366,6 +369,13 @@ func (u commands) awaitRestore(c *cli.Context, api *client.Client, r *core.Volum
 	return nil
 }
 
+func (u commands) sayUsedUp(r *core.VolumeRestore) {
+	if r.UsesUp {
+		u.Say("  node %s has no room for a copy, so snapshot %s has become the data of %s, and is not listed any more\n",
+			r.Node, r.Snapshot, r.Service)
+	}
+}
+
 // untilRestored waits until data is back, and says so.
 func (u commands) untilRestored(c *cli.Context, api *client.Client, r *core.VolumeRestore) error {
 	if err := u.awaitRestore(c, api, r); err != nil {
@@ -376,6 +386,7 @@ func (u commands) untilRestored(c *cli.Context, api *client.Client, r *core.Volu
 		if r.Saved != "" {
 			u.Say("  what it replaced is snapshot %s\n", r.Saved)
 		}
+		u.sayUsedUp(r)
 		return nil
 	})
 }

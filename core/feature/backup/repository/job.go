@@ -116,13 +116,11 @@ func (s *Service) Cancel(ctx context.Context, meta core.Meta, name string) (core
 			return core.Errorf(core.CodeNotFound, "no job named %q is running", name).
 				WithHint("`instar backup status` lists the jobs")
 		}
-		for _, t := range transfersOf(tx, name) {
-			if t.State == core.TransferRestoring {
-				return core.Errorf(core.CodeConflict, "the data of %s is being replaced already", t.Service).
-					WithHint("afterwards, `instar volume snapshot list %s` has the data from before", t.Service)
-			}
+		leaves, err := checkCancel(tx, &job)
+		if err != nil {
+			return err
 		}
-		job.Failure = "cancelled by " + meta.Principal
+		job.Failure = "cancelled by " + meta.Principal + leaves
 		s.changes.Delete(name)
 		s.end(tx, job)
 		return nil
@@ -188,6 +186,10 @@ func (s *Service) jobView(r state.Reader, job core.BackupJob) core.BackupJobView
 		text := t.Text() + ": " + string(t.State)
 		if status, _ := state.BackupStatuses.Get(r, t.ID()); status.Total > 0 {
 			text += fmt.Sprintf(" (%d of %d MiB)", status.Done>>20, status.Total>>20)
+		}
+		if trouble := undoTrouble(r, &t); trouble != "" {
+			text += fmt.Sprintf(" (node %s retries: %s. To start with the files as they are: instar backup cancel %s)",
+				t.Node, trouble, job.Name)
 		}
 		if !t.State.Over() {
 			doing = append(doing, text)

@@ -170,6 +170,7 @@ func noteSaved(r state.Reader, stored *core.BackupRepository, backup *core.Backu
 		stored.Complete = backup.Time
 	}
 	stored.Unsaved = backup.Unsaved[:min(len(backup.Unsaved), mostUnsaved)]
+	stored.Sizes = sizesOf(backup)
 
 	earlier := stored.Saved
 	stored.Saved = map[string]time.Time{}

@@ -15,7 +15,7 @@ import (
 )
 
 // Restore requests that the volumes of a service get their data from a backup. The node fetches it while the service
-// runs. Then the current data is saved as a snapshot, and replaced. The files of a source are set aside.
+// runs. Then the current data becomes a snapshot, and the files of a source are set aside.
 func (s *Service) Restore(
 	ctx context.Context, meta core.Meta, service string, want core.BackupRestoreRequest,
 ) (view core.BackupJobView, err error) {
@@ -26,6 +26,9 @@ func (s *Service) Restore(
 	}
 
 	v := s.State.View()
+	if err := checkInPlace(v, job.Service, &want); err != nil {
+		return view, err
+	}
 	switch e := state.EnsembleNamed(v, job.Service); {
 	case e != nil && job.Service == service:
 		return s.restoreEnsemble(ctx, meta, e, &want)
@@ -58,7 +61,7 @@ func (s *Service) Restore(
 
 		t := core.BackupTransfer{
 			Format: core.Format, Job: job.Name, Number: i + 1, BackupPart: part, State: core.TransferWaiting,
-			IfMissing: want.IfMissing,
+			IfMissing: want.IfMissing, InPlace: want.InPlace && part.IsManaged(),
 		}
 		t.Service = job.Service
 		if job.Service != service {
@@ -71,8 +74,8 @@ func (s *Service) Restore(
 			view.Transfers = append(view.Transfers, t)
 		}
 	}
-	if want.Plan {
-		return view, checkBegin(s.State.View(), &job)
+	if err := s.checkRestore(ctx, &view); err != nil || want.Plan {
+		return view, err
 	}
 	return s.request(ctx, meta, job, view.Transfers...)
 }
@@ -221,9 +224,13 @@ func (r *runner) restore(ctx context.Context, job *core.BackupJob) error {
 		return err
 	}
 
-	transfers, err := r.runTransfers(ctx, job)
+	_, err := r.runTransfers(ctx, job)
+	if err == nil {
+		err = r.undoSources(ctx, job)
+	}
+
 	var restored, notes []string
-	for _, t := range transfers {
+	for _, t := range transfersOf(r.State.View(), job.Name) {
 		if t.Note != "" {
 			notes = append(notes, t.Note)
 		}

@@ -46,8 +46,8 @@ func (s *Service) restoreEnsemble(
 		return view, err
 	}
 
-	if want.Plan {
-		return view, checkBegin(s.State.View(), job)
+	if err := s.checkRestore(ctx, &view); err != nil || want.Plan {
+		return view, err
 	}
 	return s.request(ctx, meta, *job, view.Transfers...)
 }

@@ -50,7 +50,21 @@ func chooseParts(r state.Reader, b *core.Backup, service string, want *core.Back
 			outermost = append(outermost, part)
 		}
 	}
-	return append(outermost, managed...)
+	return slices.Concat(outermost, declaredFirst(r, cmp.Or(want.As, service), managed))
+}
+
+// declaredFirst puts the parts with unused volumes last. Their failure does not undo the others.
+func declaredFirst(r state.Reader, service string, parts []core.BackupPart) []core.BackupPart {
+	var used, unused []core.BackupPart
+	for _, part := range parts {
+		isInPart := func(v core.VolumeSpec) bool { return slices.Contains(part.Volumes, v.Name) }
+		if slices.ContainsFunc(state.DeclaredVolumes(r, service), isInPart) {
+			used = append(used, part)
+		} else {
+			unused = append(unused, part)
+		}
+	}
+	return append(used, unused...)
 }
 
 // planSource is planFetch for a source.
@@ -212,7 +226,10 @@ func (r *runner) fetchAhead(ctx context.Context, job *core.BackupJob) error {
 		return nil
 	}
 
-	isFetched := func(s core.TransferState) bool { return s != core.TransferWaiting && s != core.TransferFetching }
+	before := []core.TransferState{
+		core.TransferWaiting, core.TransferChecking, core.TransferStopping, core.TransferFetching,
+	}
+	isFetched := func(s core.TransferState) bool { return !slices.Contains(before, s) }
 	return r.followAll(ctx, job, isFetched)
 }
 

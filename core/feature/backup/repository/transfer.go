@@ -97,8 +97,11 @@ func (s *step) run(tx *state.Tx, now time.Time) {
 	err := s.advance(tx, now)
 	if err != nil && (core.CodeOf(err) != core.CodeUnavailable || !s.giveUp.IsZero() && now.After(s.giveUp)) {
 		t.State, t.Failure = core.TransferFailed, backups.Describe(err)
+		if hasDiscarded(&before) {
+			t.Failure += "; the former data may be deleted, and the service does not start without data: restore again"
+		}
 	}
-	if t.State == before.State {
+	if t.State == before.State && t.Local == before.Local {
 		s.t = before
 		return
 	}
@@ -120,35 +123,19 @@ func (s *step) advance(tx *state.Tx, now time.Time) (err error) {
 		vol, _ := state.Volumes.Get(tx, core.VolumeID(t.Service, t.Volumes[0]))
 		t.Node = vol.Node // it may have moved since the job began
 	}
-	if why := state.WhyUnavailable(tx, t.Node, core.NodeDown); why != "" && t.State != core.TransferRestoring {
+	isReplacing := t.State == core.TransferRestoring || t.State == core.TransferUndoing
+	if why := state.WhyUnavailable(tx, t.Node, core.NodeDown); why != "" && !isReplacing {
 		return failed(why)
 	}
+	if s.job.Action == core.BackupRestore {
+		return s.advanceRestore(tx, meta, now)
+	}
+
 	next := t.State
 	switch {
 	case t.State == core.TransferSaving:
 		return s.awaitSnapshot(tx)
-	case t.State == core.TransferFetched && fetchesAhead(tx, s.job) && hasFailedTransfer(tx, s.job):
-		return failed("it must be from the same time as the other volumes")
-	case t.State == core.TransferFetched && t.Source != "":
-		next, err = core.TransferRestoring, freeSource(tx, t, now)
-	case t.State == core.TransferRestoring && t.Source != "": // only its node knows which files the source has
-		if state.IsRemoved(tx, t.Node) || state.Nodes.Seq(tx, t.Node) == 0 {
-			return failed("node " + t.Node + " is not in the cluster any more")
-		}
-	case t.State == core.TransferRestoring:
-		return s.awaitRestore(tx)
-	case t.State == core.TransferFetched:
-		next = core.TransferRestoring
-		restore := func(tx *state.Tx) (err error) {
-			t.Local, err = s.restoreFetched(tx, meta)
-			return err
-		}
-		if err = s.state.Rehearse(restore); err == nil { // a refusal is committed, so it must not have written
-			err = restore(tx)
-		}
 	case t.State != core.TransferWaiting:
-	case s.job.Action == core.BackupRestore:
-		next = core.TransferFetching
 	case t.IsManaged():
 		next, meta.Reason = core.TransferSaving, "for the backup "+s.job.Name
 		t.Local, err = s.volumes.SaveForTransfer(tx, meta, t)
@@ -171,11 +158,17 @@ func (s *step) accept(tx *state.Tx, status *core.BackupStatus) error {
 	t.Note = cmp.Or(status.Note, t.Note)
 	isReplacing := t.State == core.TransferRestoring && t.Source != ""
 	switch {
-	case t.State != core.TransferSending && t.State != core.TransferFetching && !isReplacing: // a repeated report
+	case !backups.NeedsNode(t): // a repeated report
+	case status.Mixed && state.HasLevel(tx, core.LevelWhole):
+		t.State, t.Failure = core.TransferUndoing, status.Failure
 	case result == nil:
 		return failed(status.Failure)
 	case result.Node != t.Node || result.Service != t.Service:
 		return failed("node " + t.Node + " has reported another transfer")
+	case t.State == core.TransferUndoing:
+		return failed(t.Failure + "; its former files are back")
+	case t.State == core.TransferChecking:
+		t.State = core.TransferStopping
 	case isReplacing:
 		t.State = core.TransferDone
 		clearBackoff(tx, t.Source)
@@ -204,18 +197,6 @@ func (s *step) awaitSnapshot(r state.Reader) error {
 		t.State, t.Local = core.TransferWaiting, ""
 	default:
 		return failed(cmp.Or(snapshot.Failure, "the snapshot of the volumes was removed"))
-	}
-	return nil
-}
-
-func (s *step) awaitRestore(r state.Reader) error {
-	switch restore, _ := state.VolumeRestores.Get(r, s.t.Service); {
-	case restore.Name != s.t.Local:
-		return failed("another restore has followed this one")
-	case restore.State == core.VolumeFailed:
-		return failed(restore.Failure)
-	case restore.State == core.VolumeRestored:
-		s.t.State = core.TransferDone
 	}
 	return nil
 }

@@ -15,7 +15,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// fetch writes a part beside the volumes, while their service runs. The part keeps the volumes that must be restored.
+// fetch writes a part beside the volumes, while their service runs, or in place of them. The part keeps the volumes
+// that must be restored.
 func (w *Worker) fetch(ctx context.Context, r *restic.Repository, t *core.BackupTransfer, part *core.BackupPart) error {
 	part.Volumes = slices.DeleteFunc(slices.Clone(t.Volumes), func(name string) bool {
 		return t.IfMissing && w.hasData(t.Service, name)
@@ -24,13 +25,14 @@ func (w *Worker) fetch(ctx context.Context, r *restic.Repository, t *core.Backup
 		part.Snapshot = ""
 		return nil
 	}
-	// Other files keep their zeros, because a database reserves space with them.
-	isSparse := hasHoles(&t.BackupPart)
-	leavesHoles, needs := isSparse && r.CanRestoreSparse(ctx), t.Bytes
-	if leavesHoles {
-		needs = t.OnDisk
+	if t.InPlace {
+		if err := w.discard(ctx, t); err != nil {
+			return err
+		}
 	}
 
+	isSparse := hasHoles(&t.BackupPart)
+	needs, leavesHoles := fetchedSize(ctx, &t.BackupPart)
 	err := w.Volumes.Fetch(t.Name(), needs, func(dir string) error {
 		if err := w.restore(ctx, r, t, dir, needs, leavesHoles); err != nil || !isSparse || leavesHoles {
 			return err
@@ -41,6 +43,15 @@ func (w *Worker) fetch(ctx context.Context, r *restic.Repository, t *core.Backup
 		return fmt.Errorf("%w; %s", err, sparseRemedy)
 	}
 	return err
+}
+
+// fetchedSize returns the bytes that a part needs on this node. Files that had no holes keep their zeros, because a
+// database reserves space with them.
+func fetchedSize(ctx context.Context, p *core.BackupPart) (bytes int64, leavesHoles bool) {
+	if hasHoles(p) && new(restic.Repository).CanRestoreSparse(ctx) {
+		return p.OnDisk, true
+	}
+	return p.Bytes, false
 }
 
 func (w *Worker) hasData(service, name string) bool {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/node/volumes/jobs"
 	"github.com/instarhq/instar/core/platform/restic"
 	"github.com/instarhq/instar/core/platform/volumedir"
 	"github.com/instarhq/instar/core/state"
@@ -13,6 +14,7 @@ import (
 // Sources writes to the directories of the node that services may use; volumes.Config implements it.
 type Sources interface {
 	CheckDeclared(service string, declared []core.VolumeSpec) error
+	CheckSource(view *state.View, t *core.BackupTransfer) (dir string, err error)
 	FetchSource(view *state.View, t *core.BackupTransfer, fill func(dir string) error) (kept string, err error)
 	ReplaceSource(ctx context.Context, view *state.View, t *core.BackupTransfer) (aside string, err error)
 }
@@ -36,16 +38,29 @@ func (w *Worker) fetchSource(ctx context.Context, t *core.BackupTransfer, status
 // replaceSource puts the fetched data into a source, which no instance uses.
 func (w *Worker) replaceSource(ctx context.Context, t *core.BackupTransfer, status *core.BackupStatus) error {
 	aside, err := w.Sources.ReplaceSource(ctx, w.State.View(), t)
-	if aside == "" {
-		return err
+	if aside != "" {
+		status.Note = fmt.Sprintf("the former files of %s are in %s on node %s, until you delete them",
+			t.Source, aside, w.Node)
 	}
+	return err
+}
 
-	status.Note = fmt.Sprintf("the former files of %s are in %s on node %s, until you delete them",
-		t.Source, aside, w.Node)
-	if err != nil {
-		return fmt.Errorf("%w; %s", err, status.Note)
-	}
-	return nil
+// undoSource gives a source its former files back. It never gives up, because its service must not start before.
+func (w *Worker) undoSource(ctx context.Context, t *core.BackupTransfer, status *core.BackupStatus) error {
+	reported := ""
+	return jobs.Persist(ctx, func(ctx context.Context) error {
+		changed, err := w.Volumes.UndoSource(t.Name())
+		if changed != "" {
+			status.Note = fmt.Sprintf("a program has changed the restored files of %s; they are in %s on node %s, until "+
+				"you delete them", t.Source, changed, w.Node)
+		}
+
+		isNews := err != nil && err.Error() != reported
+		if isNews && w.report(ctx, t, core.BackupStatus{Note: err.Error()}) == nil {
+			reported = err.Error()
+		}
+		return err
+	})
 }
 
 // restore writes the part of a transfer into a directory. needs is its size there.

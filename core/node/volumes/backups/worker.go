@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"sync"
 	"time"
 
@@ -29,7 +30,9 @@ type Worker struct {
 	// CatchUp returns when the state has everything that was committed before the call.
 	CatchUp func(context.Context) error
 	// Access returns a value of core.BackupSecret.
-	Access      func(ctx context.Context, number int) ([]byte, error)
+	Access func(ctx context.Context, number int) ([]byte, error)
+	// Ask is FindLacks on another node.
+	Ask         func(ctx context.Context, node string, parts []core.BackupTransfer) (Lacks, error)
 	Volumes     volumedir.Dir
 	Sources     Sources
 	ConfigFiles map[string][]byte    // that the node has started with, by name
@@ -107,9 +110,16 @@ func stepOf(t *core.BackupTransfer) step {
 		return (*Worker).fetchSource
 	case t.State == core.TransferRestoring && t.Source != "":
 		return (*Worker).replaceSource
+	case t.State == core.TransferChecking:
+		return withRepository((*Worker).checkInPlace)
+	case t.State == core.TransferUndoing:
+		return (*Worker).undoSource
 	}
 	return nil
 }
+
+// NeedsNode reports whether the node of a transfer does the step of its state.
+func NeedsNode(t *core.BackupTransfer) bool { return stepOf(t) != nil }
 
 // withRepository returns a step that first opens the repository.
 func withRepository(
@@ -147,6 +157,7 @@ func (w *Worker) transfer(ctx context.Context, t *core.BackupTransfer) jobs.Repo
 	status := core.BackupStatus{Result: new(t.BackupPart)}
 	if err := stepOf(t)(w, ctx, t, &status); err != nil {
 		status = core.BackupStatus{Failure: "node " + w.Node + ": " + Describe(err)}
+		status.Mixed = errors.Is(err, volumedir.ErrMixed)
 	}
 
 	status.Format = core.Format

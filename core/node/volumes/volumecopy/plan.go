@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/node/volumes/backups"
 	"github.com/instarhq/instar/core/platform/volumedir"
 	"github.com/instarhq/instar/core/state"
 )
@@ -23,6 +24,23 @@ func (x *Exchange) Usage(ctx context.Context, node string, volume core.VolumeNam
 func (x *Exchange) CheckRoom(ctx context.Context, node string, bytes int64) error {
 	_, err := x.ask(ctx, node, &question{Room: bytes})
 	return err
+}
+
+// AskLacks returns what a node would lack for the parts of a restore.
+func (x *Exchange) AskLacks(ctx context.Context, node string, parts []core.BackupTransfer) (backups.Lacks, error) {
+	conn, got, err := x.open(ctx, request{Source: Source{Node: node}, Restore: parts})
+	if err != nil {
+		return backups.Lacks{}, err
+	}
+	_ = conn.Close() // the answer is complete
+	return got.Lacks, nil
+}
+
+func (x *Exchange) answerRestore(ctx context.Context, parts []core.BackupTransfer) answer {
+	if err := x.Current(ctx); err != nil { // an old view may lack the volumes
+		return answer{Refusal: err.Error()}
+	}
+	return answer{Lacks: x.FindLacks(ctx, parts)}
 }
 
 func (x *Exchange) ask(ctx context.Context, node string, q *question) (int64, error) {

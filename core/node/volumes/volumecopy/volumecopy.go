@@ -14,6 +14,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/node/volumes/backups"
 	"github.com/instarhq/instar/core/node/volumes/message"
 	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/core/platform/transfer"
@@ -34,6 +36,8 @@ type Exchange struct {
 	Logger  hclog.Logger
 	// Replicas gets the connections of DialReplicas, and checks itself what their peer may read.
 	Replicas func(ctx context.Context, conn net.Conn, peer string) error
+	// FindLacks answers the plan of a restore.
+	FindLacks func(ctx context.Context, parts []core.BackupTransfer) backups.Lacks
 }
 
 // Source names the data of one volume on another node.
@@ -51,11 +55,15 @@ type request struct {
 	Measure bool      `json:"measure,omitempty"` // only answer with the size
 	Plan    *question `json:"plan,omitempty"`    // only answer this; there is no job yet
 	Replica bool      `json:"replica,omitempty"` // the connection belongs to Exchange.Replicas, without an answer
+
+	Restore []core.BackupTransfer `json:"restore,omitempty"` // only answer what these would lack; since level 13
 }
 
 type answer struct {
 	Refusal string `json:"refusal,omitempty"`
 	Bytes   int64  `json:"bytes,omitempty"`
+
+	Lacks backups.Lacks `json:"lacks,omitzero"`
 }
 
 // Size returns the disk space that the data uses.
@@ -140,6 +148,9 @@ func (x *Exchange) send(ctx context.Context, conn *mesh.Conn) error {
 	}
 	if asked.Plan != nil {
 		return message.Write(conn, x.answerPlan(asked.Plan))
+	}
+	if len(asked.Restore) > 0 {
+		return message.Write(conn, x.answerRestore(limited, asked.Restore))
 	}
 	var dir string
 	var got answer
