@@ -171,6 +171,9 @@ func (d Dir) Uses() (uses []Use) {
 
 // ForgetUse deletes the record of a use.
 func (d Dir) ForgetUse(u *Use) error {
+	if err := d.WriteDisks(u, nil); err != nil {
+		return err
+	}
 	if err := os.Remove(d.UseFile(u)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

@@ -19,6 +19,7 @@ import (
 func (w *Worker) send(ctx context.Context, r *restic.Repository, t *core.BackupTransfer, part *core.BackupPart) error {
 	var done, total atomic.Int64
 	var unsavedDrivers []string
+	confirm := func() error { return nil }
 	source := restic.Source{
 		Host: w.Node, Tags: backupindex.PartTags(w.ClusterID(), t.Job, part),
 		Progress: func(d, t int64) {
@@ -30,12 +31,15 @@ func (w *Worker) send(ctx context.Context, r *restic.Repository, t *core.BackupT
 	case part.IsManaged():
 		source.Dir, source.Paths = w.Volumes.InSnapshot(t.Service, t.Local, ""), t.Volumes
 	case part.Source != "":
-		dir, err := w.findSource(part)
+		use, err := w.findSource(part)
+		if err == nil {
+			confirm, err = w.watchDisks(use)
+		}
 		if err != nil {
 			return err
 		}
-		part.Directory, part.Taken = filepath.Base(dir), time.Now().UTC().Round(0)
-		source.Dir, source.Paths, source.Live = filepath.Dir(dir), []string{part.Directory}, true
+		part.Directory, part.Taken = filepath.Base(use.Resolved), time.Now().UTC().Round(0)
+		source.Dir, source.Paths, source.Live = filepath.Dir(use.Resolved), []string{part.Directory}, true
 	case len(w.ConfigFiles) == 0:
 		return nil
 	default:
@@ -54,6 +58,9 @@ func (w *Worker) send(ctx context.Context, r *restic.Repository, t *core.BackupT
 	defer w.reportProgress(ctx, t, func() (int64, int64) { return done.Load(), total.Load() })()
 	saved, err := save(ctx, r, &source, part)
 	if err != nil {
+		return err
+	}
+	if err := confirm(); err != nil {
 		return err
 	}
 
@@ -92,8 +99,24 @@ func (w *Worker) writeConfig(to *restic.Source) error {
 	return nil
 }
 
-// findSource returns the directory that an instance has got for a source. So the node has allowed it.
-func (w *Worker) findSource(part *core.BackupPart) (string, error) {
+// watchDisks returns an error if a disk that the last backup has read inside a source is missing. Call confirm when the
+// source is saved: it fails if a disk was unmounted meanwhile, and otherwise records them for the next backup.
+func (w *Worker) watchDisks(use *volumedir.Use) (confirm func() error, err error) {
+	if err := w.Volumes.CheckDisks(use); err != nil {
+		return nil, err
+	}
+
+	disks, err := volumedir.DisksIn(use.Resolved)
+	return func() error {
+		if err := volumedir.CheckMounted(disks); err != nil {
+			return err
+		}
+		return w.Volumes.WriteDisks(use, disks)
+	}, err
+}
+
+// findSource returns the use of a source by an instance. So the node has allowed its directory.
+func (w *Worker) findSource(part *core.BackupPart) (*volumedir.Use, error) {
 	vol, _ := state.Volumes.Get(w.State.View(), core.VolumeID(part.Service, part.Volumes[0]))
 	for _, use := range w.Volumes.Uses() {
 		if use.Service != part.Service || use.Volume != part.Volumes[0] || use.Source != part.Source ||
@@ -101,13 +124,13 @@ func (w *Worker) findSource(part *core.BackupPart) (string, error) {
 			continue
 		}
 		if dir, err := volumedir.Existing(use.Resolved); err != nil || dir != use.Resolved {
-			return "", fmt.Errorf("%s is missing, or has become a link", use.Resolved)
+			return nil, fmt.Errorf("%s is missing, or has become a link", use.Resolved)
 		}
 		found, err := volumedir.FileSystemOf(use.Resolved)
 		if err == nil && use.FileSystem != nil && !use.FileSystem.IsSame(found) {
 			err = fmt.Errorf("%s is on another file system than before: mount its disk", part.Source)
 		}
-		return use.Resolved, err
+		return &use, err
 	}
-	return "", fmt.Errorf("no instance has used %s here", part.Source)
+	return nil, fmt.Errorf("no instance has used %s here", part.Source)
 }
