@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -22,6 +23,7 @@ import (
 	"github.com/instarhq/instar/cmd/instar/internal/hclvalue"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
+	"github.com/instarhq/instar/cmd/internal/rewrite"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/daemon/nodeconfig"
 	"github.com/instarhq/instar/core/platform/backupindex"
@@ -29,11 +31,11 @@ import (
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
-// installEquipment adds the missing targets and drivers to this machine. It writes files with the rights of its user,
-// so a token alone cannot do this.
+// installEquipment adds the missing targets, allowances and drivers to this machine. It writes files with the rights of
+// its user, so a token alone cannot do this.
 func (s *site) installEquipment(ctx context.Context) error {
 	e := &s.equipment
-	if !s.c.Bool("with-targets") || len(e.targets)+len(e.drivers) == 0 {
+	if !s.c.Bool("with-targets") || e.isEmpty() {
 		return nil
 	}
 	if err := s.checkEmpty(ctx); err != nil {
@@ -49,6 +51,11 @@ func (s *site) installEquipment(ctx context.Context) error {
 		path = filepath.Join(path, slices.Max(slices.Collect(maps.Keys(files))))
 	}
 	files[filepath.Base(path)] = slices.Concat(files[filepath.Base(path)], blocks)
+	for _, a := range e.allowances {
+		if err := a.addTo(files); err != nil {
+			return err
+		}
+	}
 	if _, err := nodeconfig.Parse(files); err != nil {
 		return fmt.Errorf("the targets of the backup do not fit into %s: %w", path, err)
 	}
@@ -70,10 +77,26 @@ func (s *site) installEquipment(ctx context.Context) error {
 	if err := s.protectCredentials(path); err != nil {
 		return err
 	}
-	if err := appendToFile(path, blocks); err != nil {
+	if err := e.writeFiles(filepath.Dir(path), files); err != nil {
 		return err
 	}
 	return s.restartDaemon(dir)
+}
+
+// writeFiles writes the changed files of the configuration. To append, the user needs no right to their directory.
+func (e *equipment) writeFiles(dir string, files map[string][]byte) error {
+	for name, before := range e.config.Files() {
+		var err error
+		if added, isAppended := bytes.CutPrefix(files[name], before); !isAppended {
+			err = rewrite.File(filepath.Join(dir, name), files[name], 0o600)
+		} else if len(added) > 0 {
+			err = appendToFile(filepath.Join(dir, name), added)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkEmpty keeps the configuration of a node that is in use, which would refuse the restore only afterwards.
@@ -142,10 +165,13 @@ func (s *site) confirmEquipment(path string, blocks []byte) error {
 	for _, t := range s.equipment.targets {
 		s.printTarget(&t)
 	}
+	for _, a := range s.equipment.allowances {
+		s.SayErr("%s %q %q {\n  %s   # added to what it allows\n}\n", a.Kind, a.Driver, a.Name, a.text())
+	}
 
 	s.SayErr("These get the rights of instard, and every lost node could write to the repository. " +
 		"Compare the digests with the vendor's.\n")
-	if !s.c.Bool("yes") {
+	if !s.c.Bool("yes") && len(blocks) > 0 {
 		s.SayErr("Until you answer, %s has the blocks without masks.\n", whole.Name())
 	}
 	return s.Confirm(s.c, "Install them, add the blocks to "+path+", and restart instard?")

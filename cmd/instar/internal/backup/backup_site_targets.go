@@ -42,7 +42,11 @@ type equipment struct {
 	has     map[string]bool    // its targets by KIND/DRIVER/NAME, and its drivers by KIND/DRIVER
 	targets []savedTarget
 	drivers []savedDriver
+
+	allowances []allowance
 }
+
+func (e *equipment) isEmpty() bool { return len(e.targets)+len(e.drivers)+len(e.allowances) == 0 }
 
 func driverID(t *nodeconfig.Target) string { return string(t.Kind) + "/" + t.Driver }
 func targetID(t *nodeconfig.Target) string { return core.LeaseID(t.Kind, t.Driver, t.Name) }
@@ -57,7 +61,7 @@ func (n *savedNode) driverOf(t *nodeconfig.Target) core.Driver {
 	return core.Driver{}
 }
 
-// findEquipment names the missing targets and drivers, before the operator agrees to the restore.
+// findEquipment names the missing targets, allowances and drivers, before the operator agrees to the restore.
 func (s *site) findEquipment(ctx context.Context) (err error) {
 	e := &s.equipment
 	e.config, err = s.loadOwnConfig(ctx)
@@ -71,6 +75,9 @@ func (s *site) findEquipment(ctx context.Context) (err error) {
 	nodes := s.readNodes(ctx)
 	e.chooseTargets(nodes)
 	s.chooseDrivers(nodes)
+	for _, difference := range e.chooseAllowances(nodes) {
+		s.report.Note("%s; this node keeps its own", difference)
+	}
 
 	lacks := "this node lacks"
 	if e.config == nil && !s.hasState {
@@ -82,7 +89,10 @@ func (s *site) findEquipment(ctx context.Context) (err error) {
 	for _, d := range e.drivers {
 		s.report.Note("%s the driver %s/%s of node %s", lacks, d.Kind, d.Name, d.from.name)
 	}
-	if len(e.targets)+len(e.drivers) > 0 && !s.c.Bool("with-targets") {
+	for _, a := range e.allowances {
+		s.report.Note("%s %s in the target %s, which node %s had", lacks, a.text(), targetID(&a.Target), a.from.name)
+	}
+	if !e.isEmpty() && !s.c.Bool("with-targets") {
 		s.report.Note("on the node, -with-targets shows these, asks, and installs them from the backup")
 	}
 	return nil
