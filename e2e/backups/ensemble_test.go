@@ -172,6 +172,23 @@ func TestEnsembleIsRestoredAsAWhole(t *testing.T) {
 		s.wantRestored(3, "saved")
 	})
 
+	s.step("a member that cannot switch does not start with its former data", func(s *ensembleSite) {
+		s.writeRows("newer")
+		_, dir := s.home("store-2")
+		harness.Execute(s.T, "chattr", "+a", dir)
+		s.refuses("backup restore -yes -timeout 2m store", "store-2")
+		harness.Execute(s.T, "chattr", "-a", dir)
+		waittest.Until(s.T, "two have started", func() bool { return len(s.journal("start")) >= 2 })
+		s.wantLines(0, "start store-2")
+		s.wantLines(0, "rows=newer")
+		s.says("status store", "instar backup restore store")
+	})
+	s.step("the restore again", func(s *ensembleSite) {
+		s.says("backup restore -yes -timeout 2m store")
+		s.says("wait store -timeout 1m")
+		s.wantLines(3, "rows=saved\n")
+	})
+
 	s.step("a member without that data starts empty, and last", func(s *ensembleSite) {
 		s.writeRows("newer")
 		s.says("volume snapshot remove -yes store-3 " + snapshot)

@@ -233,6 +233,34 @@ func TestRestoreNeedsRoomOnlyForItsData(t *testing.T) {
 	s.wantData("the restore in place", monday)
 }
 
+// The new machine has Friday's uploads from a disk that has survived, and no room for Monday's rows.
+func TestSiteStartsAServiceOnlyWithAllItsData(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	s := newTwoParts(t, "mkfs.ext4", "-m0")
+	s.words("yes | head -c 200M >" + s.volume + "/table")
+	monday := s.work("monday")
+	s.Must("backup", "create")
+	s.work("friday")
+
+	harness.FailOn(t, unix.Unmount(s.volumes, unix.MNT_DETACH))
+	s.replaceMachine("rm pg/starts", "n1", s.disk)
+	s.volumes = s.Node.DataDir() + "/volumes"
+	s.volume = s.volumes + "/db/rows/1"
+	mountDisk(t, s.volumes, "mkfs.ext4", "-m0")
+	empty := s.fill(150 << 20)
+
+	restore := append(s.guideCommands()[0], "-config", s.config, "-data-dir", s.Node.DataDir())
+	before, after, _ := strings.Cut(s.MustFail(restore...), "restoring the state")
+	s.MustContain(before, "the data of db needs 20", "are free below "+s.volumes)
+	s.MustContain(after, "no room")
+	s.want("ls pg", "rows")
+
+	empty()
+	s.Must(restore...)
+	s.wantData("the second attempt", monday)
+}
+
 // damageDay changes the pack that has the file "day" of the backup, and returns a function that repairs it.
 func (s *twoParts) damageDay(day string) (repair func()) {
 	blob := fmt.Sprintf("%x", sha256.Sum256([]byte(day)))

@@ -217,6 +217,20 @@ func TestConfiguringOneMachine(t *testing.T) {
 	l.write("nodes/n1.hcl", `compute "process" "local" { _remove = true }`)
 	l.fails(configure+"-plan nodes ops@n1", "nodes/n1.hcl:1: ", "in use by idle")
 	l.run(configure+"-plan -force nodes ops@n1", "valid on n1")
+
+	// The directory takes an allowance back that a service needs, and the machine has an unrelated edit.
+	l.write("nodes/n1.hcl", "")
+	l.write("nodes/voters.hcl", `compute "process" "local" { allowed_users = ["root", "daemon"] }`)
+	l.run(configure + "-overwrite nodes ops@n1")
+	s.run(`sed 's/idle/admin/; s/{ command.*/{\n command = ["sleep", "infinity"]\n user = "root"\n }/' idle.hcl >admin.hcl
+		instar apply -yes admin.hcl`)
+	l.write("nodes/voters.hcl", `compute "process" "local" { allowed_users = ["daemon"] }`)
+	l.fails(configure+"nodes ops@n1", "nodes/voters.hcl:1: ", "service admin could not start again")
+
+	s.run(`instar service delete -yes -wait admin; echo 'output { max_age = "2d" }' >>/etc/instar/instard.hcl`)
+	l.run(configure + "-pull nodes ops@n1; " + configure + "nodes ops@n1")
+	s.expect("it has the edit, and not the allowance", `grep max_age /etc/instar/instard.hcl
+		! grep '"root"' /etc/instar/instard.hcl`)
 }
 
 // generateDriver builds instar-compute-acme_1, _2 and _3 with instar driver new. The last one has crashingSource.

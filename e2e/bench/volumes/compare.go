@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -77,7 +78,7 @@ type comparisons struct {
 func (db *database) compareInTurn(ctx context.Context, rounds int) (c comparisons, err error) {
 	verify := func() error { return db.instar(ctx, "volume", "verify", service) }
 
-	// The first one brings both directories of the copy up to date, and fills the page cache.
+	// The first one brings both directories of the copy up to date.
 	if err := waittest.Poll(ctx, time.Minute, "the copy is verified", verify); err != nil {
 		return c, err
 	}
@@ -86,12 +87,18 @@ func (db *database) compareInTurn(ctx context.Context, rounds int) (c comparison
 	}
 
 	for range rounds {
+		if err := dropCaches(); err != nil {
+			return c, err
+		}
 		began := time.Now()
 		if err := verify(); err != nil {
 			return c, err
 		}
 		c.verify = append(c.verify, time.Since(began).Seconds())
 
+		if err := dropCaches(); err != nil {
+			return c, err
+		}
 		began = time.Now()
 		if err := db.checksumTrees(ctx); err != nil {
 			return c, err
@@ -102,6 +109,12 @@ func (db *database) compareInTurn(ctx context.Context, rounds int) (c comparison
 	fmt.Fprintf(os.Stderr, "verify takes %.2f s, and sha256sum %.2f s\n", c.verify, c.checksum)
 	c.peak, err = db.peakMemory()
 	return c, err
+}
+
+// dropCaches empties the page cache, which also has the loop files.
+func dropCaches() error {
+	syscall.Sync()
+	return os.WriteFile("/proc/sys/vm/drop_caches", []byte("1"), 0o200)
 }
 
 // trees returns the directories of the volume and of its whole copy.

@@ -130,6 +130,7 @@ func (s *site) chooseBackup(ctx context.Context) (err error) {
 	if err := s.findEquipment(ctx); err != nil {
 		return err
 	}
+	s.sayRoom()
 	return s.Confirm(s.c, "Restore this cluster on node "+s.node+", and start its services?")
 }
 
