@@ -71,7 +71,7 @@ type InstanceSpec struct {
 	Resources Resources // limits; 0: none
 	Mounts    []Mount
 	Volumes   []Volume      // only with CapVolumes
-	Grace     time.Duration // Destroy gets the same value later
+	Grace     time.Duration // Destroy gets it later, less the time of tasks before the stop
 	// Command replaces the attribute "command" of Config, with the same meaning and the same placeholders, unless it is
 	// empty. Only with CapCommand.
 	Command []string

@@ -64,6 +64,9 @@ const (
 	CapExec        Capability = "exec"         // compute: the driver is an Executor
 	// CapHealthCommand: the compute driver is a HealthCommander.
 	CapHealthCommand Capability = "health-command"
+	// CapBeforeStop: RunHealthCommand also runs the tasks with when = "before_stop", just before Destroy. It gives such a
+	// command all of its timeout, and Destroy works while the command still runs. It needs CapHealthCommand.
+	CapBeforeStop Capability = "before-stop"
 	// CapEngineVolumes: Create supports a Volume whose Source is "engine:NAME", a named volume of the container engine.
 	CapEngineVolumes Capability = "engine-volumes"
 	CapHold          Capability = "hold"      // traffic: Hold and Release work

@@ -53,6 +53,31 @@ var computeCommand = []computeCheck{
 		}
 		c.same("after health commands", c.running(spec.ID), first)
 	}},
+	{"stop/command", "a command before a stop gets all of its time, and does not hinder Destroy", func(c *computeRun) {
+		c.needsCapability(sdk.CapBeforeStop)
+		c.needs(c.Talks != nil, "Talks")
+		commander, ok := c.Driver.(sdk.HealthCommander)
+		if !ok || !c.declares(sdk.CapHealthCommand) {
+			c.Fatalf("capability %q needs %q and sdk.HealthCommander", sdk.CapBeforeStop, sdk.CapHealthCommand)
+		}
+		spec, command := c.spec(), commandOf(c, c.Talks)
+		if len(command) == 0 {
+			c.Skipf("not run: Talks has no attribute \"command\"")
+		}
+		c.create(spec)
+		c.running(spec.ID)
+
+		began, timeout := time.Now(), c.aWhile()
+		ask := sdk.InstanceSpec{ID: spec.ID, Env: spec.Env, Command: command}
+		result, err := commander.RunHealthCommand(c.Context(), ask, timeout)
+		if took := time.Since(began); err != nil || result.Failure == "" || took < timeout {
+			c.Errorf("RunHealthCommand of Talks, which does not end, with the timeout %s: %+v, %v after %s; want a failure "+
+				"after the timeout", timeout, result, err, took)
+		}
+
+		c.destroy(spec.ID)
+		c.nothingOf(spec.ID)
+	}},
 }
 
 // commandOf returns the attribute "command" of a workload's configuration.

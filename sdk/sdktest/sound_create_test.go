@@ -308,7 +308,7 @@ func (d *soundCompute) CheckWorkload(_ context.Context, spec sdk.InstanceSpec) e
 
 // RunHealthCommand implements sdk.HealthCommander. No command of this driver ends with status 0.
 func (d *soundCompute) RunHealthCommand(
-	ctx context.Context, spec sdk.InstanceSpec, _ time.Duration,
+	ctx context.Context, spec sdk.InstanceSpec, timeout time.Duration,
 ) (sdk.HealthResult, error) {
 	if err := d.call(ctx); err != nil {
 		return sdk.HealthResult{}, err
@@ -318,6 +318,10 @@ func (d *soundCompute) RunHealthCommand(
 	}
 	if d.is("passes every health command") {
 		return sdk.HealthResult{}, nil
+	}
+	if slices.Contains(spec.Command, "talks") && !d.is("ends a command before its timeout") {
+		<-time.After(timeout)
+		return sdk.HealthResult{Failure: "did not end"}, nil
 	}
 	return sdk.HealthResult{Failure: "exited with status 3"}, nil
 }

@@ -125,6 +125,7 @@ var wrongCompute = []wrong{
 	{"takes any host", "hosts/invalid"},
 	{"ignores the command", "command/replaces"},
 	{"passes every health command", "health/command"},
+	{"ends a command before its timeout", "stop/command"},
 	{"opens the ports of a project", "project/closed"},
 	{"describes a missing image", "image/described"},
 	{"finds a missing directory", "volume/found"},

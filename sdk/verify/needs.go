@@ -35,6 +35,7 @@ var needs = []need{
 	{sdk.KindCompute, "-exits", "an instance that exits", sdk.CapExec, "exec/status"},
 	{sdk.KindCompute, "-exits", "an instance that exits", sdk.CapTerminal, "terminal/attach"},
 	{sdk.KindCompute, "-talks", "an instance that writes lines", sdk.CapTerminal, "terminal/hang-up"},
+	{sdk.KindCompute, "-talks", "an instance that writes lines", sdk.CapBeforeStop, "stop/command"},
 	{
 		sdk.KindCompute, "-talks", "an instance that writes lines", sdk.CapLogs,
 		"logs/in-order logs/after-restart logs/callback-error",

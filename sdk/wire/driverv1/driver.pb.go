@@ -343,6 +343,7 @@ type DescribeResponse struct {
 	// (CheckWorkload), "versions" (ListVersions), "logs" (Logs), "usage" (Usage), "artifacts"
 	// (ExportArtifact, ImportArtifact), "evidence" (FindEvidence), "command" (CreateRequest.command), "terminal" (Attach),
 	// "secrets" (CreateRequest.secrets, Mount.secret), "volumes" (CreateRequest.volumes), "engine-volumes" (Volume.source),
+	// "before-stop" (RunHealthCommand also runs tasks just before Destroy),
 	// "health-command" (RunHealthCommand), "expand-mounts" (Mount.expand),
 	// "obstacles" (FindObstacle), "readiness" (Instance.readiness), "recipes" (artifacts lack the software that runs),
 	// "freeze" (Instance.cgroup), "origins" (Evidence.digest of a signature may be that of the file or
