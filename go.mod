@@ -38,10 +38,12 @@ require (
 	github.com/hashicorp/terraform-exec v0.26.0
 	github.com/hashicorp/terraform-plugin-framework v1.19.0
 	github.com/hiddeco/sshsig v0.2.0
-	github.com/instarhq/instar/sdk v0.0.0-20270101142307-a068bc166966
+	github.com/instarhq/instar/sdk v0.0.0-20270101182526-e8447f02425c
 	github.com/johannesboyne/gofakes3 v1.2.0
 	github.com/klauspost/compress v1.20.3
 	github.com/lib/pq v1.12.3
+	github.com/libdns/cloudflare v0.2.2
+	github.com/libdns/libdns v1.1.0
 	github.com/mholt/acmez/v3 v3.1.7
 	github.com/miekg/dns v1.1.73
 	github.com/mitchellh/go-wordwrap v1.0.1

@@ -33,7 +33,8 @@ options {
 zone "example" { type primary; file "zone"; update-policy { grant instar zonesub TXT; }; };
 `
 	bindZone = "$TTL 60\n@ SOA ns ops 1 60 60 60 60\n@ NS ns\nns A %s\nshop A %s\n_acme-challenge.b TXT other\n" +
-		"*.apps.b CNAME front.invalid.\n_acme-challenge.alias.b CNAME shop\n"
+		"*.apps.b CNAME front.invalid.\n_acme-challenge.alias.b CNAME alias.c\n" +
+		"_acme-challenge.away.b CNAME elsewhere.invalid.\n"
 	dnsHook = `[ "$1" = present ] && verb=add || verb=delete
 printf 'server %[2]s\nupdate %%s %%s 60 TXT "%%s"\nsend\n' $verb "$2" "$3" | nsupdate -k %[1]s/tsig.key
 `
@@ -129,7 +130,7 @@ func TestCertificatesByDNS(t *testing.T) {
 		core.NewSecretValue{Value: []byte(annsLine(t, "one")), Services: []string{"web"}})
 	harness.FailOn(t, err)
 	s.must(0, "apply", "-yes", declare("web", `hosts = ["b.example", "x.apps.b.example",
-  "*.b.example", "*.c.example", "shop.example"]
+  "*.b.example", "*.c.example", "shop.example", "alias.b.example"]
 basic_auth { secret = "users" }`))
 	s.must(0, "certificate", "renew", "shop.example", "-wait")
 	s.must(0, "certificate", "renew", "*.b.example", "-wait")
@@ -158,11 +159,11 @@ basic_auth { secret = "users" }`))
 		t.Errorf("the zone has %v, want only the record that it had before", left)
 	}
 
-	s.must(0, "apply", "-yes", "-detach", declare("bad", `hosts = ["wrong.b.example", "*.d.example", "alias.b.example"]`))
+	s.must(0, "apply", "-yes", "-detach", declare("bad", `hosts = ["wrong.b.example", "*.d.example", "away.b.example"]`))
 	s.until("the reasons of the failures", func() bool {
 		out := s.must(0, "status")
 		return strings.Contains(out, "refuses the key instar. (BADSIG)") &&
 			strings.Contains(out, "dns block for d.example") &&
-			strings.Contains(out, "has a CNAME with this name")
+			strings.Contains(out, "is a CNAME of elsewhere.invalid.")
 	})
 }

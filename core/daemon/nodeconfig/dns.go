@@ -16,6 +16,7 @@ import (
 
 // DNS is a dns block of the acme block.
 type DNS struct {
+	Method      string
 	Zones       []string
 	Server      string
 	KeyFile     string
@@ -53,15 +54,19 @@ func (b *dnsBlock) checkMethod() error {
 		if len(b.Command) == 0 || b.Server != "" || b.KeyFile != "" {
 			return errors.New("it needs command, and has neither server nor key_file")
 		}
+	case "cloudflare":
+		if !filepath.IsAbs(b.KeyFile) || b.Server != "" || b.Command != nil {
+			return errors.New("it needs an absolute path in key_file, and has neither server nor command")
+		}
 	default:
-		return errors.New(`the method must be "rfc2136" or "command"`)
+		return errors.New(`the method must be "cloudflare", "rfc2136" or "command"`)
 	}
 	return nil
 }
 
 // decode fills in the defaults, and adds the zones of the block to taken.
 func (b *dnsBlock) decode(taken map[string]bool) (DNS, error) {
-	dns := DNS{Server: b.Server, KeyFile: b.KeyFile, Command: b.Command}
+	dns := DNS{Method: b.Method, Server: b.Server, KeyFile: b.KeyFile, Command: b.Command}
 	_, _, err := net.SplitHostPort(b.Server)
 	if err != nil && b.Server != "" {
 		dns.Server = net.JoinHostPort(strings.Trim(b.Server, "[]"), "53")

@@ -12,11 +12,13 @@ import (
 func TestDNSBlocks(t *testing.T) {
 	const zone, hook = `zones = ["A.example."];`, `command = ["hook"];`
 	for _, c := range []struct{ method, body, want string }{
-		{"rfc2136", zone + `server = "::1"; key_file = "/k"`, "[{[a.example] [::1]:53 /k [] 1m0s}]"},
+		{"rfc2136", zone + `server = "::1"; key_file = "/k"`, "[{rfc2136 [a.example] [::1]:53 /k [] 1m0s}]"},
 		{"command", zone + hook + `propagation = "0s"`, "[hook] 0s}]"},
 		{"rfc2136", zone + `server = "::1"`, "key_file"},
 		{"command", zone, "it needs command"},
-		{"route53", zone, `must be "rfc2136" or "command"`},
+		{"route53", zone, `must be "cloudflare", "rfc2136" or "command"`},
+		{"cloudflare", zone + `key_file = "/token"`, "[{cloudflare [a.example]  /token [] 1m0s}]"},
+		{"cloudflare", zone, "key_file"},
 		{"command", hook + `zones = []`, "zones is empty"},
 		{"command", hook + `zones = ["*.a.example"]`, "not a valid zone"},
 		{"command", hook + `zones = ["a.example", "a.example."]`, "named twice"},

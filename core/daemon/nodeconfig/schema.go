@@ -216,8 +216,8 @@ type acmeBlock struct {
 	KeyFile string `hcl:"key_file,optional"`
 	// The type of challenge: `"http-01"` (the default), or `"tls-alpn-01"` if port 80 is not reachable.
 	Challenge string `hcl:"challenge,optional"`
-	// Answers the challenges for some zones [by DNS](../services/certificates.md#by-dns). The method is `"rfc2136"` or
-	// `"command"`.
+	// Answers the challenges for some zones [by DNS](../services/certificates.md#by-dns). The method is `"cloudflare"`,
+	// `"rfc2136"` or `"command"`.
 	DNS []dnsBlock `hcl:"dns,block"`
 }
 
@@ -227,7 +227,7 @@ type dnsBlock struct {
 	Zones []string `hcl:"zones"`
 	// `rfc2136`: the primary name server, as `HOST` or `HOST:PORT`.
 	Server string `hcl:"server,optional"`
-	// `rfc2136`: a file with the TSIG key, as `tsig-keygen` writes it.
+	// `rfc2136`: a file with the TSIG key, as `tsig-keygen` writes it. `cloudflare`: a file with an API token.
 	KeyFile string `hcl:"key_file,optional"`
 	// `command`: a program with its arguments. It also gets `present` or `cleanup`, the record's name, and its value.
 	Command []string `hcl:"command,optional"`

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/http"
 	"os/exec"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -16,14 +18,22 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// DNS is a way to publish the answers to challenges of the type dns-01. It has either a Command or a Server.
+// DNS is a way to publish the answers to challenges of the type dns-01.
 type DNS struct {
+	Method      string
 	Zones       []string      // the domains of its hosts, in lower case and without final dot
 	Server      string        // host:port, for updates by RFC 2136
-	KeyFile     string        // with the TSIG key for Server
+	KeyFile     string        // with the TSIG key for Server, or the token for Cloudflare
 	Command     []string      // gets the arguments present or cleanup, the name of the record, and its value
 	Propagation time.Duration // until all name servers have a new record
 }
+
+// The methods of a DNS.
+const (
+	methodCloudflare = "cloudflare"
+	methodCommand    = "command"
+	methodRFC2136    = "rfc2136"
+)
 
 // dnsTimeout is the timeout of one change of a record.
 const dnsTimeout = 2 * time.Minute
@@ -43,24 +53,62 @@ func (a *Authority) findDNS(host string) (found *DNS, longest string) {
 // dnsSolver publishes the answer to a challenge as a TXT record. A name and its wildcard have their records under one
 // name, so it adds and removes single values. It implements acmez.Solver and acmez.Waiter.
 type dnsSolver struct {
+	authority *Authority
+	home      challengeRecord // with the block and the zone of the host
+	resolvers []string
+
+	mu      sync.Mutex
+	records map[string]challengeRecord // by value
+}
+
+// challengeRecord is a TXT record with the block that publishes it.
+type challengeRecord struct {
 	*DNS
-	zone string
+	zone, name, value string
+
+	http *http.Client
 	log  hclog.Logger
+}
+
+func (c *controller) newDNSSolver(block *DNS, zone string) *dnsSolver {
+	return &dnsSolver{
+		authority: &c.Authority, home: challengeRecord{DNS: block, zone: zone, http: http.DefaultClient, log: c.log},
+		resolvers: systemResolvers(), records: map[string]challengeRecord{},
+	}
 }
 
 // Present implements acmez.Solver.
 func (s *dnsSolver) Present(ctx context.Context, challenge acme.Challenge) error {
-	err := s.change(ctx, challenge, true)
+	record := s.home
+	record.name, record.value = challenge.DNS01TXTRecordName()+".", challenge.DNS01KeyAuthorization()
+
+	record, err := s.follow(ctx, record)
+	if err == nil {
+		s.mu.Lock()
+		s.records[record.value] = record
+		s.mu.Unlock()
+		err = record.change(ctx, true)
+	}
 	if err != nil {
-		return core.Errorf(core.CodeUnavailable, "the DNS record %s cannot be set: %w", challenge.DNS01TXTRecordName(), err)
+		return core.Errorf(core.CodeUnavailable, "the DNS record %s cannot be set: %w",
+			strings.TrimSuffix(record.name, "."), err)
 	}
 	return nil
 }
 
+// presented returns the record of a challenge, unless Present has failed before it has tried to publish one.
+func (s *dnsSolver) presented(challenge acme.Challenge) (challengeRecord, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	record, exists := s.records[challenge.DNS01KeyAuthorization()]
+	return record, exists
+}
+
 // Wait implements acmez.Waiter. It asks no name server, because a node on premises sees others than the authority.
-func (s *dnsSolver) Wait(ctx context.Context, _ acme.Challenge) error {
+func (s *dnsSolver) Wait(ctx context.Context, challenge acme.Challenge) error {
+	record, _ := s.presented(challenge)
 	select {
-	case <-time.After(s.Propagation):
+	case <-time.After(cmp.Or(record.DNS, s.home.DNS).Propagation):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
@@ -69,40 +117,46 @@ func (s *dnsSolver) Wait(ctx context.Context, _ acme.Challenge) error {
 
 // CleanUp implements acmez.Solver. After a cancelled order it tries briefly, because no other leader knows the record.
 func (s *dnsSolver) CleanUp(ctx context.Context, challenge acme.Challenge) error {
+	record, exists := s.presented(challenge)
+	if !exists {
+		return nil
+	}
 	if ctx.Err() != nil {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
 		defer cancel()
 	}
-	err := s.change(ctx, challenge, false)
+
+	err := record.change(ctx, false)
 	if err != nil {
-		s.log.Warn("a DNS record cannot be removed", "name", challenge.DNS01TXTRecordName(), "error", err)
+		record.log.Warn("a DNS record cannot be removed", "name", record.name, "error", err)
 	}
 	return err
 }
 
-func (s *dnsSolver) change(ctx context.Context, challenge acme.Challenge, add bool) error {
+func (r *challengeRecord) change(ctx context.Context, add bool) error {
 	ctx, cancel := context.WithTimeout(ctx, dnsTimeout)
 	defer cancel()
-	name, value := challenge.DNS01TXTRecordName()+".", challenge.DNS01KeyAuthorization()
 	switch {
-	case len(s.Command) == 0:
-		return s.sendUpdate(ctx, name, value, add)
+	case r.Method == methodCloudflare:
+		return r.changeAtCloudflare(ctx, add)
+	case r.Method == methodRFC2136:
+		return r.sendUpdate(ctx, r.name, r.value, add)
 	case add:
-		return s.runCommand(ctx, "present", name, value)
+		return r.runCommand(ctx, "present", r.name, r.value)
 	}
-	return s.runCommand(ctx, "cleanup", name, value)
+	return r.runCommand(ctx, "cleanup", r.name, r.value)
 }
 
 // runCommand leaves the output out of its error, which all users can read: it may have the provider's credentials.
-func (s *dnsSolver) runCommand(ctx context.Context, args ...string) error {
-	cmd := exec.CommandContext(ctx, s.Command[0], slices.Concat(s.Command[1:], args)...)
+func (r *challengeRecord) runCommand(ctx context.Context, args ...string) error {
+	cmd := exec.CommandContext(ctx, r.Command[0], slices.Concat(r.Command[1:], args)...)
 	cmd.SysProcAttr, cmd.WaitDelay = &syscall.SysProcAttr{Setpgid: true}, time.Second
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	output, err := cmd.CombinedOutput()
 	if err == nil {
 		return nil
 	}
-	s.log.Warn("the command for DNS has failed", "error", err, "output", string(output[max(0, len(output)-4096):]))
-	return fmt.Errorf("%s: %w; its output is in the leader's log", s.Command[0], cmp.Or(ctx.Err(), err))
+	r.log.Warn("the command for DNS has failed", "error", err, "output", string(output[max(0, len(output)-4096):]))
+	return fmt.Errorf("%s: %w; its output is in the leader's log", r.Command[0], cmp.Or(ctx.Err(), err))
 }

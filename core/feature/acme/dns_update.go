@@ -18,12 +18,12 @@ const (
 )
 
 // sendUpdate adds or removes one TXT record by RFC 2136.
-func (s *dnsSolver) sendUpdate(ctx context.Context, name, value string, add bool) error {
-	key, err := readTSIGKey(s.KeyFile)
+func (r *challengeRecord) sendUpdate(ctx context.Context, name, value string, add bool) error {
+	key, err := readTSIGKey(r.KeyFile)
 	if err != nil {
 		return err
 	}
-	zone, err := s.findZone(ctx, key, name)
+	zone, err := r.findZone(ctx, key, name)
 	if err != nil {
 		return err
 	}
@@ -36,29 +36,29 @@ func (s *dnsSolver) sendUpdate(ctx context.Context, name, value string, add bool
 	} else {
 		update.Remove(record)
 	}
-	answer, err := s.exchange(ctx, key, update)
+	answer, err := r.exchange(ctx, key, update)
 	if err != nil {
 		return err
 	}
 	if answer.Rcode != dns.RcodeSuccess {
 		return fmt.Errorf("%s answers %s: it must be the primary of the zone %s, and let the key %s update TXT records",
-			s.Server, dns.RcodeToString[answer.Rcode], zone, key.name)
+			r.Server, dns.RcodeToString[answer.Rcode], zone, key.name)
 	}
 	if !add {
 		return nil
 	}
-	return s.readBack(ctx, key, name)
+	return r.readBack(ctx, key, name)
 }
 
 // readBack checks that the server has not ignored an update, as it does without an error if the name has a CNAME.
 // Before the update, the CNAME of a wildcard would look the same.
-func (s *dnsSolver) readBack(ctx context.Context, key tsigKey, name string) error {
-	answer, err := s.query(ctx, key, name, dns.TypeTXT)
+func (r *challengeRecord) readBack(ctx context.Context, key tsigKey, name string) error {
+	answer, err := r.query(ctx, key, name, dns.TypeTXT)
 	if err != nil {
 		return err
 	}
 	if slices.ContainsFunc(answer.Answer, isAlias) {
-		return fmt.Errorf(`%s has a CNAME with this name: remove it, or use dns "command"`, s.Server)
+		return fmt.Errorf("%s has a CNAME with this name, which a wildcard beside it has, too: remove one", r.Server)
 	}
 	return nil
 }
@@ -66,9 +66,9 @@ func (s *dnsSolver) readBack(ctx context.Context, key tsigKey, name string) erro
 func isAlias(record dns.RR) bool { return record.Header().Rrtype == dns.TypeCNAME }
 
 // findZone asks the server for the zone of a name, because the configured domain may be only a part of one.
-func (s *dnsSolver) findZone(ctx context.Context, key tsigKey, name string) (string, error) {
+func (r *challengeRecord) findZone(ctx context.Context, key tsigKey, name string) (string, error) {
 	for _, label := range dns.Split(name) {
-		answer, err := s.query(ctx, key, name[label:], dns.TypeSOA)
+		answer, err := r.query(ctx, key, name[label:], dns.TypeSOA)
 		if err != nil {
 			return "", err
 		}
@@ -83,28 +83,28 @@ func (s *dnsSolver) findZone(ctx context.Context, key tsigKey, name string) (str
 		}
 		break
 	}
-	return dns.Fqdn(s.zone), nil // a hidden primary may refuse queries
+	return dns.Fqdn(r.zone), nil // a hidden primary may refuse queries
 }
 
-func (s *dnsSolver) query(ctx context.Context, key tsigKey, name string, recordType uint16) (*dns.Msg, error) {
+func (r *challengeRecord) query(ctx context.Context, key tsigKey, name string, recordType uint16) (*dns.Msg, error) {
 	question := new(dns.Msg).SetQuestion(name, recordType)
 	question.RecursionDesired = false
-	return s.exchange(ctx, key, question)
+	return r.exchange(ctx, key, question)
 }
 
 // exchange signs and sends a message.
-func (s *dnsSolver) exchange(ctx context.Context, key tsigKey, m *dns.Msg) (*dns.Msg, error) {
+func (r *challengeRecord) exchange(ctx context.Context, key tsigKey, m *dns.Msg) (*dns.Msg, error) {
 	client := dns.Client{Net: "tcp", Timeout: 10 * time.Second, TsigSecret: map[string]string{key.name: key.secret}}
 	answer, _, err := client.ExchangeContext(ctx, m.SetTsig(key.name, key.algorithm, tsigFudge, time.Now().Unix()),
-		s.Server)
+		r.Server)
 	switch {
 	case answer != nil && answer.IsTsig() != nil && answer.IsTsig().Error != 0:
 		return nil, fmt.Errorf("%s refuses the key %s (%s): compare %s with the server's key, and both clocks",
-			s.Server, key.name, dns.RcodeToString[int(answer.IsTsig().Error)], s.KeyFile)
+			r.Server, key.name, dns.RcodeToString[int(answer.IsTsig().Error)], r.KeyFile)
 	case answer != nil && answer.Rcode == dns.RcodeNotAuth: // the library takes this for a wrong signature
 		return answer, nil
 	case err != nil:
-		return nil, fmt.Errorf("%s: %w", s.Server, err)
+		return nil, fmt.Errorf("%s: %w", r.Server, err)
 	}
 	return answer, nil
 }

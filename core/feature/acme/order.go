@@ -130,7 +130,7 @@ func (c *controller) chooseSolver(host string) (map[string]acmez.Solver, error) 
 			"a wildcard needs a DNS challenge: add a dns block for %s to the acme block of the voters; %s",
 			strings.TrimPrefix(host, "*."), nodesettings.DNSHint(host))
 	}
-	return map[string]acmez.Solver{kind: &dnsSolver{dns, zone, c.log}}, nil
+	return map[string]acmez.Solver{kind: c.newDNSSolver(dns, zone)}, nil
 }
 
 // isAboutOrder reports whether the authority has refused the order itself, before any challenge.
