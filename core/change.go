@@ -39,6 +39,9 @@ type Declared struct {
 	Adopt map[string]string `json:"adopt,omitempty"`
 	// Upload replaces the source of the artifact. It is not stored.
 	Upload *Upload `json:"upload,omitempty"`
+	// Build is set if the client builds the artifact. Built describes the result, for a new revision; since level 13.
+	Build *Build `json:"-"`
+	Built *Built `json:"built,omitempty"`
 }
 
 // Action is what a plan does with a service.

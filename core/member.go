@@ -26,7 +26,8 @@ const (
 //	10 snapshots of frozen programs, and moves of volumes: LevelResilience
 //	11 data that is set aside, and purposes of volume snapshots: LevelKeeping
 //	12 comparisons of copies, and what restores, drills and targets prove: LevelVerified
-//	13 restores that set data aside by a rename, and that are undone as a whole: LevelWhole
+//	13 restores that set data aside by a rename, and that are undone as a whole; builds, forwarded ports and
+//	   tasks before a stop: LevelWhole
 const Level = LevelWhole
 
 // LevelRolling is the level that rolling rollouts came with.

@@ -75,6 +75,8 @@ type Revision struct {
 	Digest  Digest    `json:"digest"` // DigestJSON(Spec)
 	Spec    Spec      `json:"spec"`
 	Created time.Time `json:"created"`
+	// Built is set if a client has built the artifact. Older members ignore it.
+	Built *Built `json:"built,omitempty"`
 }
 
 // RevisionID is the id of a revision object: "web/3".
@@ -141,6 +143,23 @@ func (s *Spec) Reserved() Resources {
 	return s.Resources
 }
 
+// Group names the ensemble or else the project of a service; empty: it has none.
+func (s *Spec) Group() string {
+	switch {
+	case s.Ensemble != nil:
+		return "ensemble " + s.Ensemble.Name
+	case s.Project != "":
+		return "project " + s.Project
+	}
+	return ""
+}
+
+// SpeaksHTTP reports whether a port, or its health check, says that calls to it are HTTP requests.
+func (s *Spec) SpeaksHTTP(port string) bool {
+	return slices.ContainsFunc(s.Ports, func(p Port) bool { return p.Name == port && p.HTTP }) ||
+		slices.ContainsFunc(s.Health, func(c HealthCheck) bool { return c.Port == port && c.Type == CheckHTTP })
+}
+
 // KeepsUnhealthy reports whether an instance goes on running while it fails its checks.
 func (s *Spec) KeepsUnhealthy() bool {
 	return len(s.Health) > 0 && !slices.ContainsFunc(s.Health, func(c HealthCheck) bool { return !c.KeepUnhealthy })
@@ -188,6 +207,8 @@ type Port struct {
 	CalledAt int `json:"called_at,omitempty"`
 	// Early: while no instance serves, the links to this port lead to those that start. Since level 11.
 	Early bool `json:"early,omitempty"`
+	// HTTP: calls are switched between two requests, although no check and no route shows that. Since level 13.
+	HTTP bool `json:"http,omitempty"`
 }
 
 // Resources are reserved for one instance, and limit it; 0 means unlimited.

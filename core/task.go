@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -39,7 +40,14 @@ const (
 	// The next two are for snapshots of volumes that are taken while the service runs. Since level 6.
 	TaskBeforeSnapshot TaskMoment = "before_snapshot" // makes the data ready for a copy
 	TaskAfterSnapshot  TaskMoment = "after_snapshot"  // whatever the result of the snapshot is
+	// TaskBeforeStop runs in each instance, after its drain and before its signal. It has no runs. Since level 13.
+	TaskBeforeStop TaskMoment = "before_stop"
 )
+
+// StopTasks returns the tasks that run in an instance before it stops.
+func (s *Spec) StopTasks() []TaskSpec {
+	return slices.DeleteFunc(slices.Clone(s.Tasks), func(t TaskSpec) bool { return t.When != TaskBeforeStop })
+}
 
 // TaskOverlap determines what happens if a run is due while the previous one has not ended.
 type TaskOverlap string
@@ -105,6 +113,8 @@ type TaskRun struct {
 	// Exec is set for a command in a serving instance. Its attempt has no instance of its own, and names the node to which
 	// the client is connected. Its input and output are not stored. Since level 11.
 	Exec *Exec `json:"exec,omitempty"`
+	// Forward is set for a forwarded port. Its attempt is like that of Exec. Since level 13.
+	Forward *Forward `json:"forward,omitempty"`
 	// Warnings name the volumes that it lacks. Only the answer to the request for the run has them.
 	Warnings []string `json:"warnings,omitempty"`
 
@@ -129,6 +139,10 @@ func TaskRunID(service, task, run string) string {
 
 // ID is the object's id.
 func (r *TaskRun) ID() string { return TaskRunID(r.Service, r.Task, r.Run) }
+
+// IsConnection reports whether the run is a command in a serving instance or a forwarded port. It has no instance of its
+// own, and lasts as long as its client is connected.
+func (r *TaskRun) IsConnection() bool { return r.Exec != nil || r.Forward != nil }
 
 // SessionTask is the task name of interactive sessions. It is not valid for a declared task.
 const SessionTask = "@session"
@@ -234,6 +248,8 @@ func (m TaskMoment) Text() string {
 		return "before a snapshot"
 	case TaskAfterSnapshot:
 		return "after a snapshot"
+	case TaskBeforeStop:
+		return "before each stop"
 	case TaskInDrill:
 		return "in a drill"
 	}

@@ -148,6 +148,7 @@ const (
 	VerbSecretRotate      Verb = "secret.rotate"
 	VerbSecretSet         Verb = "secret.set"
 	VerbSessionExec       Verb = "session.exec"
+	VerbSessionForward    Verb = "session.forward"
 	VerbSessionOpen       Verb = "session.open"
 	VerbTokenCreate       Verb = "token.create"
 	VerbTokenRevoke       Verb = "token.revoke"

@@ -96,6 +96,8 @@ type Volume struct {
 	Restored bool `json:"restored,omitempty"`
 	// Path is where the latest instance has found the volume. It helps to recognise a renamed service. Empty: unknown.
 	Path string `json:"path,omitempty"`
+	// Group is the Spec.Group of that instance. Older members ignore it.
+	Group string `json:"group,omitempty"`
 	// RenamedTo is the id of the volume that has the data now. No instance creates this one again. Since level 8.
 	RenamedTo string `json:"renamed_to,omitempty"`
 	// Former is set if the volume was renamed. Its node moves the directory. Since level 8.

@@ -105,7 +105,7 @@ func TestEveryCommandPrintsOneDocument(t *testing.T) {
 				words := len(strings.Fields(name))
 				got := runLine(ctx, slices.Insert(sampleLine(name, c, f.URL), words, "-o", "json", "-yes")...)
 				documents := []string{got.stdout}
-				if c.Name == "logs" || name == "run" || name == "exec" || name == "console" {
+				if c.Name == "logs" || name == "run" || name == "exec" || name == "console" || name == "port-forward" {
 					documents = slices.Collect(strings.Lines(got.stdout))
 				}
 				for _, document := range documents {

@@ -10,7 +10,7 @@ var helpGroups = []struct{ title, commands string }{
 	{"Declare", "init import export fmt validate"},
 	{"Deploy", "plan apply rollback rollout revision environment source"},
 	{"Observe", "status wait logs top events metrics console"},
-	{"Operate", "service instance scale task run exec"},
+	{"Operate", "service instance scale task run exec port-forward"},
 	{"Network", "route certificate address"},
 	{"Data", "volume secret backup snapshot checkpoint recovery"},
 	{"Security", "policy vulnerabilities patch sbom advisories drift"},

@@ -127,7 +127,7 @@ var rules = []rule{
 	checkCopies,          // a copy of an environment gets no foreign secrets, and its tasks stay inside
 	checkEmpty,           // a service that scales to 0 can wake again
 	checkTasks,           // the compute driver can run tasks,
-	checkHealthCommands,  // run health commands,
+	checkCommands,        // run commands in instances,
 	checkHostNames,       // resolve names,
 	checkConfigPorts,     // write ports into configs,
 	checkSecrets,         // give secrets (and the service may have them),

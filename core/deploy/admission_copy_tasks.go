@@ -281,7 +281,8 @@ func runsAlready(r state.Reader, service string, s *core.Spec) bool {
 
 // automaticTask returns the name of a task that runs without a request; empty: none.
 func automaticTask(s *core.Spec) string {
-	isAutomatic := func(t core.TaskSpec) bool { return t.When != "" && t.When != core.TaskInDrill || t.Schedule != "" }
+	others := []core.TaskMoment{"", core.TaskInDrill, core.TaskBeforeStop}
+	isAutomatic := func(t core.TaskSpec) bool { return !slices.Contains(others, t.When) || t.Schedule != "" }
 	if i := slices.IndexFunc(s.Tasks, isAutomatic); i >= 0 {
 		return s.Tasks[i].Name
 	}

@@ -212,7 +212,7 @@ func similarVolumes(r state.Reader, service string, spec *core.Spec) (similar []
 		}
 		for _, vol := range state.Volumes.All(r) {
 			if vol.Exists() && vol.Source == "" && vol.Name == v.Name && (vol.Path == v.Path || vol.Path == "") &&
-				!isCopy(r, vol.Service) {
+				!isCopy(r, vol.Service) && !state.IsOfOtherGroup(&vol, spec) {
 				similar = append(similar, vol)
 			}
 		}

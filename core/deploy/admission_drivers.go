@@ -46,14 +46,14 @@ func checkTasks(r state.Reader, p *proposal) error {
 	return nil
 }
 
-// checkHealthCommands refuses health commands if the compute driver cannot run them.
-func checkHealthCommands(r state.Reader, p *proposal) error {
+// checkCommands refuses commands in running instances if the compute driver cannot run them.
+func checkCommands(r state.Reader, p *proposal) error {
 	for s := range p.changes {
-		if driver := s.spec.Compute.Driver; s.action != core.ActionScale && !DriverCan(r, driver, sdk.CapHealthCommand) &&
-			slices.ContainsFunc(slices.Concat(s.spec.Health, s.spec.Ensemble.Probes()), isCommand) {
-			return core.Errorf(core.CodeUnsupported, "service %q: the compute driver %s cannot run health commands",
-				s.name, driver).
-				WithObject(core.KindService, s.name).WithHint(`use health "http" or health "tcp"`)
+		can := func(c sdk.Capability) bool {
+			return s.action == core.ActionScale || DriverCan(r, s.spec.Compute.Driver, c)
+		}
+		if err := support.CheckCommands(s.name, s.spec, can); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -70,8 +70,6 @@ func checkHostNames(r state.Reader, p *proposal) error {
 	}
 	return nil
 }
-
-func isCommand(c core.HealthCheck) bool { return c.Type == core.CheckCommand }
 
 // checkConfigPorts refuses a config with a port that the driver chooses, if the driver cannot write it into the file.
 func checkConfigPorts(r state.Reader, p *proposal) error {

@@ -135,6 +135,8 @@ func newerAttributes(s *proposed) []attribute {
 		{core.LevelVerified, "limits_only", isNew && rev.LimitsOnly},
 		{core.LevelVerified, "allow_closed or keep_unhealthy", isNew && slices.ContainsFunc(rev.Health, isLenient)},
 		{core.LevelVerified, "local or must_exist", isNew && slices.ContainsFunc(rev.Volumes, describesSource)},
+		{core.LevelWhole, "a task before_stop", isNew && len(rev.StopTasks()) > 0},
+		{core.LevelWhole, "http in a port", isNew && slices.ContainsFunc(rev.Ports, func(p core.Port) bool { return p.HTTP })},
 	}
 }
 
@@ -169,7 +171,9 @@ func hasConfigValues(s *core.Spec) bool {
 }
 
 func hasCommandsOrHeaders(s *core.Spec) bool {
-	return slices.ContainsFunc(s.Health, func(c core.HealthCheck) bool { return isCommand(c) || len(c.Headers) > 0 })
+	return slices.ContainsFunc(s.Health, func(c core.HealthCheck) bool {
+		return c.Type == core.CheckCommand || len(c.Headers) > 0
+	})
 }
 
 func hasConfigMode(s *core.Spec) bool {

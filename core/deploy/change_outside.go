@@ -200,7 +200,7 @@ func (t *takeover) findSource(ctx context.Context, d *core.Declared, v core.Volu
 	case len(holders) > 0:
 		t.refuse(d.Name, outside.HintAtSource(d.Name, holders[0].Node, v.Source),
 			"service %q could start on %s, where %s is missing or not allowed", d.Name, where, v.Source)
-	case v.EngineName() != "":
+	case v.EngineName() != "", state.MayCreateSource(t.r, d.Name, &d.Spec, &v):
 		t.warn(d.Name, "volume %s starts empty: %s does not exist on %s", v.ID(d.Name), v.Source, where)
 	default:
 		t.refuse(d.Name, fmt.Sprintf("to start empty, run there: mkdir -p %q", v.Source),

@@ -57,9 +57,7 @@ func applyService(
 	view.Specs[sp.To] = &d.Spec
 	if sp.Action == core.ActionCreate || sp.Action == core.ActionUpdate {
 		putConfigs(tx, &d.Spec, configs)
-		state.Revisions.Put(tx, core.RevisionID(d.Name, sp.To), core.Revision{
-			Format: core.Format, Service: d.Name, Number: sp.To, Digest: sp.Digest, Spec: d.Spec, Created: w.Now,
-		})
+		planning.PutRevision(tx, d, sp, w.Now)
 	}
 	var change rollout.Change
 	var err error

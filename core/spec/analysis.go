@@ -108,12 +108,9 @@ func (s *serviceChecker) analysis(a *core.AnalysisSpec, path ...string) {
 		wrong("Unknown value", fmt.Sprintf("without_data must be %q, %q or %q, not %q.",
 			core.WithoutDataWaits, core.WithoutDataPauses, core.WithoutDataRollsBack, a.WithoutData), "without_data")
 	}
-	isHTTP := false
+	isHTTP := len(s.spec.Routes) == 0 && s.spec.SpeaksHTTP(s.spec.LinkPort()) // then calls are HTTP requests
 	for i := range s.spec.Routes {
 		isHTTP = isHTTP || s.spec.Routes[i].Protocol == core.ProtocolHTTP
-	}
-	for _, check := range s.spec.Health { // then calls of other services are HTTP requests
-		isHTTP = isHTTP || len(s.spec.Routes) == 0 && check.Type == core.CheckHTTP && check.Port == s.spec.LinkPort()
 	}
 	if len(a.Queries) == 0 && (!compared || !isHTTP) {
 		wrong("Nothing to compare",

@@ -15,15 +15,23 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-var artifactSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "source"}, {Name: "checksum"}}}
+var artifactSchema = &hcl.BodySchema{
+	Attributes: []hcl.AttributeSchema{{Name: "source"}, {Name: "checksum"}},
+	Blocks:     []hcl.BlockHeaderSchema{{Type: "build"}},
+}
 
-func (s *serviceDecoder) artifact() {
+func (s *serviceDecoder) artifact(d *core.Declared) {
 	block := s.one("artifact")
 	if block == nil {
 		return
 	}
 	f := s.read(block, artifactSchema, s.at("artifact")...)
 	s.spec.Artifact.Checksum = f.text("checksum", "")
+	s.source(f)
+	d.Build = s.build(f)
+}
+
+func (s *serviceDecoder) source(f *fields) {
 	v, rng, ok := f.value("source", cty.String)
 	if !ok {
 		return
@@ -47,7 +55,8 @@ func (s *serviceDecoder) artifact() {
 				source, file, "./"+path.Base(source)), rng)
 		return
 	}
-	if strings.Contains(source, "://") || source == "" || s.sources.repository != nil {
+	isName := strings.Contains(source, "://") || len(f.content.Blocks) > 0
+	if isName || source == "" || s.sources.repository != nil {
 		return
 	}
 	if _, err := os.Stat(filepath.Join(s.sources.Dir(rng.Filename), source)); err == nil {

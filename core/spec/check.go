@@ -48,6 +48,7 @@ func checkSet(set core.Set, schemas Schemas) []fault {
 		s.patch(d)
 		s.startWithout(d)
 		s.adoptions(d)
+		s.built(d)
 		s.single(d)
 		s.ensemble(d)
 	}

@@ -23,7 +23,8 @@ func LoadText(name string, text []byte) (*Sources, hcl.Diagnostics) {
 type OverlayOptions struct {
 	// Inactive are services whose blocks are ignored.
 	Inactive []string
-	// OnlyArtifacts ignores all that does not decide which artifact a service runs, and with which driver settings.
+	// OnlyArtifacts ignores all that does not decide which artifact a service runs, where, and with which
+	// driver settings.
 	OnlyArtifacts bool
 }
 
@@ -54,6 +55,11 @@ var (
 		"route.hosts":   {"host"},
 
 		"service.instances": {"count"},
+		"artifact.source":   {"build"},
+		"artifact.checksum": {"build"},
+
+		"build.dockerfile":        {"dockerfile_inline"},
+		"build.dockerfile_inline": {"dockerfile"},
 	}
 )
 
@@ -109,7 +115,7 @@ func (e *evaluation) prepareOverlay(base *hclsyntax.Body, b *hclsyntax.Block, op
 	if opts.OnlyArtifacts {
 		b.Body.Attributes = nil
 		b.Body.Blocks = slices.DeleteFunc(b.Body.Blocks, func(inner *hclsyntax.Block) bool {
-			return !slices.Contains([]string{"artifact", "compute"}, inner.Type)
+			return !slices.Contains([]string{"artifact", "compute", "constraint"}, inner.Type)
 		})
 	}
 	return true

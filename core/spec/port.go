@@ -11,7 +11,7 @@ import (
 )
 
 var portSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
-	{Name: "number"}, {Name: "called_at"}, {Name: "early"},
+	{Name: "number"}, {Name: "called_at"}, {Name: "early"}, {Name: "http"},
 }}
 
 func (s *serviceDecoder) readPorts() {
@@ -20,7 +20,7 @@ func (s *serviceDecoder) readPorts() {
 		s.places.put(block.LabelRanges[0], s.at("port", name, "name")...)
 		s.spec.Ports = append(s.spec.Ports, core.Port{
 			Name: name, Number: int(f.integer("number", 0)), CalledAt: int(f.integer("called_at", 0)),
-			Early: f.flag("early"),
+			Early: f.flag("early"), HTTP: f.flag("http"),
 		})
 		s.ports = append(s.ports, name)
 	})
@@ -114,6 +114,9 @@ func (f *flattener) ports(s *core.Spec) {
 		}
 		if p.Early {
 			f.word("port"+step(p.Name)+".early", "true")
+		}
+		if p.HTTP {
+			f.word("port"+step(p.Name)+".http", "true")
 		}
 	}
 }

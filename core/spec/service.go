@@ -75,7 +75,7 @@ func (e *evaluation) service(block *hcl.Block) {
 	s.volumes(&d)
 	d.StartWithout = s.texts("start_without")
 	s.readPorts() // first: others refer to them
-	s.artifact()
+	s.artifact(&d)
 	s.compute()
 	s.env()
 	s.resources()

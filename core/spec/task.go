@@ -33,7 +33,7 @@ const (
 var (
 	taskMoments = []string{
 		string(core.TaskBeforeStart), string(core.TaskBeforeSwitch), string(core.TaskAfterSwitch),
-		string(core.TaskOnRollback),
+		string(core.TaskOnRollback), string(core.TaskBeforeStop),
 		string(core.TaskBeforeSnapshot), string(core.TaskAfterSnapshot), string(core.TaskInDrill),
 	}
 	taskOverlaps = []string{string(core.OverlapSkip), string(core.OverlapWait), string(core.OverlapReplace)}
@@ -114,6 +114,9 @@ func (s *serviceChecker) task(t *core.TaskSpec) {
 				fmt.Sprintf("overlap is what happens if the previous run has not ended. It must be one of %s, not %q.",
 					names(taskOverlaps), t.Overlap), at("overlap")...)
 		}
+	}
+	if t.When == core.TaskBeforeStop && t.Retries != 0 {
+		s.fault("Never used", "A task before_stop runs once, within the grace of its instance.", at("retries")...)
 	}
 	s.taskCommand(t, at("command"))
 	s.duration("timeout", t.Timeout, time.Second, 7*24*time.Hour, at("timeout")...)

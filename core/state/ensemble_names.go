@@ -114,7 +114,8 @@ func HeldByRestore(r Reader, service string) string {
 	case !restore.Member.Held:
 		return ""
 	case restore.State == core.VolumeFailed:
-		return restore.Member.Ensemble + " is restored again: its data was not replaced, and would undo the restore"
+		return fmt.Sprintf("%s is restored again (`instar backup restore %[1]s`): its data was not replaced, and would undo "+
+			"the restore", restore.Member.Ensemble)
 	case restore.Member.Late && restore.State.Over():
 		return "the restored members with newer data are ready"
 	}

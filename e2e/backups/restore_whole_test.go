@@ -226,6 +226,7 @@ func TestRestoreNeedsRoomOnlyForItsData(t *testing.T) {
 	repair()
 
 	t.Log("a restore in place continues after a crash")
+	s.Must(slices.Concat(inPlace, []string{"-plan"})...)
 	s.Crash("the fetch", isRestoreStep("volume fetching"), inPlace...)
 	if job := s.lastJob(); job.Failure != "" {
 		t.Fatal(job.Failure)

@@ -24,7 +24,8 @@ type site struct {
 	*harness.Members
 	engines []*dockertest.Engine
 	dir     string
-	at      int // the machine on which commands run
+	at      int      // the machine on which commands run
+	env     []string // of the client, beside that of the node
 }
 
 type siteOptions struct {
@@ -114,7 +115,7 @@ func (s *site) try(line string) (code int, output string) {
 	defer cancel()
 	n := s.Nodes[s.at]
 	command := exec.CommandContext(ctx, n.Binary("instar"), strings.Fields(line)...)
-	command.Dir, command.Env = s.dir, n.Environment()
+	command.Dir, command.Env = s.dir, append(n.Environment(), s.env...)
 	out, _ := command.CombinedOutput() // the code tells
 	return command.ProcessState.ExitCode(), string(out)
 }

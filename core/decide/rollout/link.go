@@ -68,16 +68,14 @@ func LinkRoutes(service string, s *core.Spec, link *core.Link) []core.RouteSpec 
 }
 
 // linkRoute returns a link to a port. It forwards requests if the instances serve HTTP on that port, according to their
-// health checks and routes. Otherwise it forwards connections.
+// ports, health checks and routes. Otherwise it forwards connections.
 func linkRoute(name, port string, s *core.Spec, link *core.Link) core.RouteSpec {
 	route := core.RouteSpec{
 		Name: name, Driver: core.LinkDriver, Target: core.LinkTarget, Port: port, Protocol: core.ProtocolTCP, Link: link,
 	}
 	config := linkConfig{ResponseTimeout: linkTimeout.String()}
-	for _, c := range s.Health {
-		if c.Port == port && c.Type == core.CheckHTTP {
-			route.Protocol = core.ProtocolHTTP
-		}
+	if s.SpeaksHTTP(port) {
+		route.Protocol = core.ProtocolHTTP
 	}
 	for i := range s.Routes {
 		r := &s.Routes[i]

@@ -103,7 +103,7 @@ func putBorrowedVolumes(tx *state.Tx, service, node string, now time.Time) {
 		svc, _ := state.Services.Get(tx, member)
 		for _, v := range state.DeclaredVolumes(tx, member) {
 			if v.From != "" && !svc.Deleting {
-				putVolume(tx, member, node, &v, now)
+				putVolume(tx, member, node, "", &v, now)
 			}
 		}
 	}

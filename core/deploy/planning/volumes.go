@@ -43,7 +43,7 @@ func NeedsVolumes(r state.Reader, service string, spec *core.Spec) bool {
 func PutVolumes(tx *state.Tx, service, node string, spec *core.Spec, now time.Time) {
 	for i := range spec.Volumes {
 		if spec.Volumes[i].StaysOnNode() {
-			putVolume(tx, service, node, &spec.Volumes[i], now)
+			putVolume(tx, service, node, spec.Group(), &spec.Volumes[i], now)
 		}
 	}
 	if spec.SharesData() {
@@ -51,7 +51,7 @@ func PutVolumes(tx *state.Tx, service, node string, spec *core.Spec, now time.Ti
 	}
 }
 
-func putVolume(tx *state.Tx, service, node string, declared *core.VolumeSpec, now time.Time) {
+func putVolume(tx *state.Tx, service, node, group string, declared *core.VolumeSpec, now time.Time) {
 	vol, _ := state.Volumes.Get(tx, declared.ID(service))
 	if vol.RenamedTo != "" && declared.Source == "" {
 		return // the node refuses the instance: it would start without the data
@@ -62,6 +62,10 @@ func putVolume(tx *state.Tx, service, node string, declared *core.VolumeSpec, no
 			Number: vol.Removed + 1, Removed: vol.Removed, Created: now.UTC().Round(0),
 			Adopts: state.PastAdoption(&vol),
 		}
+	}
+
+	if declared.From == "" {
+		vol.Group = group
 	}
 
 	_, isReplaced := state.SuccessorOf(tx, service, declared)

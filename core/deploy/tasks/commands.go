@@ -51,6 +51,10 @@ func (c *Commands) RunTask(ctx context.Context, meta core.Meta, service, task st
 				rev.Number, service, task).
 				WithObject(core.KindTask, core.TaskID(service, task)).WithHint("`instar task list %s` lists them", service)
 		}
+		if rev.Spec.Tasks[i].When == core.TaskBeforeStop {
+			return core.Errorf(core.CodeInvalid, "task %q runs in each instance of %s when that stops, and at no other time",
+				task, service).WithHint("to try it, replace the instances: instar service restart %s", service)
+		}
 		if err := deploy.CheckTaskOfCopy(tx, service, &rev.Spec, task); err != nil {
 			return err
 		}

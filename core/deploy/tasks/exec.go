@@ -93,17 +93,18 @@ func chooseInstance(r state.Reader, service, named string) (chosen core.Instance
 		WithObject(core.KindService, service).WithHint("`instar instance list %s` lists its instances", service)
 }
 
-// followExec ends the run of such a command if it must end, or will get no result. Its node then kills the command.
-func (s *step) followExec(run *core.TaskRun) {
+// followConnection ends the run of such a command, or of a forwarded port, if it must end or will get no result. Its
+// node then kills the command, or closes the port.
+func (s *step) followConnection(run *core.TaskRun) {
 	if run.State.Over() {
 		return
 	}
 	run.Attempts = slices.Clone(run.Attempts) // the view keeps its own
 	a := run.Attempt()
 
-	inst, there := state.Instances.Get(s.tx, run.Exec.Instance)
-	node, _ := state.NodeStatuses.Get(s.tx, inst.Node)
-	daemon, _ := state.Nodes.Get(s.tx, inst.Node)
+	reporter := state.ReporterOf(s.tx, run)
+	node, _ := state.NodeStatuses.Get(s.tx, reporter)
+	daemon, _ := state.Nodes.Get(s.tx, reporter)
 	deadline := run.Created.Add(run.Timeout.Std())
 	if run.State == core.TaskWaiting {
 		deadline = run.Created.Add(connectPatience)
@@ -112,12 +113,12 @@ func (s *step) followExec(run *core.TaskRun) {
 	switch {
 	case run.Cancel != "":
 		a.Result = &core.TaskResult{State: core.TaskCancelled, Message: run.Cancel}
-	case !there:
+	case reporter == "":
 		s.interrupt(a, "its instance is gone")
 	case node.State == core.NodeDown:
-		s.interrupt(a, "node "+inst.Node+" is "+node.Text())
+		s.interrupt(a, "node "+reporter+" is "+node.Text())
 	case run.State == core.TaskRunning && daemon.Started.After(a.Running):
-		s.interrupt(a, "instard on node "+inst.Node+" was restarted")
+		s.interrupt(a, "instard on node "+reporter+" was restarted")
 	case s.now.Before(deadline):
 		s.wakeAt(deadline)
 		return

@@ -181,8 +181,8 @@ func (s *step) update() {
 		if !alive && !run.State.Over() && run.Cancel == "" {
 			run.Cancel = "the service is deleted"
 		}
-		if run.Exec != nil {
-			s.followExec(run)
+		if run.IsConnection() {
+			s.followConnection(run)
 		} else {
 			s.advance(run, blockingRun(runs[:i], run))
 		}

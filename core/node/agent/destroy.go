@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -20,7 +21,9 @@ const (
 // destroy retries until the driver has destroyed the instance. This succeeds also for an instance that was never
 // created, so it does not matter where a previous daemon has crashed.
 func (w *worker) destroy(ctx context.Context, recording *archive.Recording) {
-	began, grace := time.Now(), w.grace()
+	grace := w.grace()
+	left, failure := w.runBeforeStop(ctx, grace)
+	began := time.Now()
 	w.leaveProject(ctx)
 	last := w.keepTaskOutput(ctx)
 	if recording != nil {
@@ -28,7 +31,7 @@ func (w *worker) destroy(ctx context.Context, recording *archive.Recording) {
 	}
 	pause := retry.Backoff{First: 500 * time.Millisecond, Most: 30 * time.Second}
 	for {
-		killed, err := w.destroyOnce(ctx, grace)
+		killed, err := w.destroyOnce(ctx, left)
 		switch {
 		case ctx.Err() != nil:
 			return
@@ -40,8 +43,12 @@ func (w *worker) destroy(ctx context.Context, recording *archive.Recording) {
 				if last != nil {
 					last(s)
 				}
-				if killed && s.Failure == nil {
-					s.Failure = &core.Failure{Message: fmt.Sprintf("did not end within its grace of %s, and was killed", grace)}
+				if killed {
+					text := fmt.Sprintf("did not end within its grace of %s, and was killed", grace)
+					failure = strings.TrimSuffix(text+"; it "+failure, "; it ")
+				}
+				if failure != "" && s.Failure == nil {
+					s.Failure = &core.Failure{Message: failure}
 				}
 			})
 			w.agent.requestPrune()

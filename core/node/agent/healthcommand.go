@@ -44,11 +44,15 @@ func (h *healthCommand) probe(ctx context.Context, check core.HealthCheck) error
 	}
 	// The first output stays, because output often has a time in it, and each new text would be a record.
 	if last := h.failures[key]; last == nil || core.WithoutExcerpts(last.Error()) != text {
-		output := withoutPieces(newPieceScrubber(spec.Secrets), replaceSecrets(spec.Secrets).Replace(result.Output))
-		output = shortened(strings.TrimSpace(output))
-		h.failures[key] = errors.New(text + core.Excerpt(output))
+		h.failures[key] = errors.New(text + excerptOf(spec.Secrets, result.Output))
 	}
 	return h.failures[key]
+}
+
+// excerptOf returns the output of a command for a record, without the secrets of its instance.
+func excerptOf(secrets map[string][]byte, output string) string {
+	output = withoutPieces(newPieceScrubber(secrets), replaceSecrets(secrets).Replace(output))
+	return core.Excerpt(shortened(strings.TrimSpace(output)))
 }
 
 func (h *healthCommand) run(

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"maps"
 	"path/filepath"
+	"runtime"
 	"slices"
 
 	"github.com/instarhq/instar/core"
@@ -20,7 +21,7 @@ import (
 func (a *Agent) publishNode(targets []core.Target) {
 	before, _ := state.Nodes.Get(a.view(), a.cfg.Node)
 	node := core.Node{
-		Format: core.Format, Name: a.cfg.Node, Version: a.cfg.Version,
+		Format: core.Format, Name: a.cfg.Node, Version: a.cfg.Version, Architecture: runtime.GOARCH,
 		Labels: maps.Clone(a.cfg.Labels), Targets: keepReasons(before.Targets, withoutIsolation(a.blocked.addTo(targets))),
 		Started: a.started, Key: a.cfg.Key, Subnets: a.subnets(),
 		API: a.cfg.API, Level: a.cfg.Level, Scans: a.cfg.Scans(), VolumeProblems: a.volumes.Problems(),

@@ -92,15 +92,15 @@ var resultVerbs = map[core.TaskRunState]core.Verb{
 	core.TaskInterrupted: core.VerbTaskInterrupted,
 }
 
-// storeExecReport accepts a report only from the node of the instance, and only one start of each run.
+// storeExecReport accepts a report only from the node that runs the command, and only one start of each run.
 func (s *Source) storeExecReport(ctx context.Context, from string, report execReport) error {
 	_, err := s.State.Update(ctx, core.VerbTaskBegin.By("agent:"+from, report.Run), func(tx *state.Tx) error {
 		run, _ := state.TaskRuns.Get(tx, report.Run)
-		if run.Exec == nil {
+		if !run.IsConnection() {
 			return core.Errorf(core.CodeNotFound, "no command named %q", report.Run)
 		}
-		if inst, ok := state.Instances.Get(tx, run.Exec.Instance); !ok || inst.Node != from {
-			return core.Errorf(core.CodeDenied, "node %s has no instance %s", from, run.Exec.Instance)
+		if state.ReporterOf(tx, &run) != from {
+			return core.Errorf(core.CodeDenied, "node %s does not run %s", from, report.Run)
 		}
 
 		attempt, result := *run.Attempt(), report.Result

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"sync/atomic"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/node/output/archive"
@@ -29,6 +30,8 @@ type Source struct {
 	Archive *archive.Archive
 	Mesh    *mesh.Mesh    // nil: only this node's instances
 	Leader  func() string // its name; empty: not known
+
+	forwarded atomic.Int32 // the open connections of this node's clients
 }
 
 // Logs implements deployapi.Output.
@@ -71,6 +74,7 @@ func (s *Source) Serve() {
 	s.Mesh.HandleFunc("POST "+terminalPath, func(w http.ResponseWriter, r *http.Request) { speak(w, r, own) })
 	s.Mesh.HandleFunc("POST "+execPath, s.serveExec)
 	s.Mesh.HandleFunc("POST "+execReportPath, s.serveExecReport)
+	s.Mesh.HandleFunc("GET "+portPath, s.servePort)
 	s.Mesh.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) { send(w, r, own) })
 	s.Mesh.HandleFunc("GET "+endedPath, s.sendEnded)
 	s.Mesh.HandleFunc("POST "+searchPath, s.sendSearch)

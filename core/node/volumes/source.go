@@ -29,6 +29,9 @@ func (n *Node) useSource(ctx context.Context, view *state.View, service string, 
 		return "", err
 	}
 
+	if err := n.createSource(view, service, v); err != nil {
+		return "", err
+	}
 	use, err := resolveSource(view, service, v)
 	if err == nil {
 		err = n.checkAllowed(use)

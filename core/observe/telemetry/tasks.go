@@ -54,7 +54,7 @@ func (o output) addTasks(view *state.View) {
 		}
 		running[run.Service]++
 		id := core.TaskID(run.Service, run.Task)
-		if old := oldest[id]; run.Task != core.SessionTask && run.Exec == nil && run.Attempt() != nil &&
+		if old := oldest[id]; run.Task != core.SessionTask && !run.IsConnection() && run.Attempt() != nil &&
 			(old == nil || run.Attempt().Begun.Before(old.Attempt().Begun)) {
 			oldest[id] = &run
 		}

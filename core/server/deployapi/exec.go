@@ -61,9 +61,9 @@ func (h *Sessions) execRoutes() []route.Route {
 	}
 }
 
-// exec returns a command that the caller has opened at this node.
-func (h *Sessions) exec(ctx context.Context, in *SessionInput) (core.TaskRun, error) {
-	run, err := h.session(ctx, core.ExecTask, in)
+// openedHere returns a command or a forwarded port that the caller has opened at this node.
+func (h *Sessions) openedHere(ctx context.Context, task string, in *SessionInput) (core.TaskRun, error) {
+	run, err := h.session(ctx, task, in)
 	if err == nil && run.Attempt().Node != h.Node {
 		return run, core.Errorf(core.CodeInvalid, "the command was opened at node %s, and this is %s",
 			run.Attempt().Node, h.Node).WithHint("use the address of one node")
@@ -72,7 +72,7 @@ func (h *Sessions) exec(ctx context.Context, in *SessionInput) (core.TaskRun, er
 }
 
 func (h *Sessions) execOutput(ctx context.Context, in *SessionInput) (*huma.StreamResponse, error) {
-	run, err := h.exec(ctx, in)
+	run, err := h.openedHere(ctx, core.ExecTask, in)
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +96,7 @@ func (h *Sessions) execOutput(ctx context.Context, in *SessionInput) (*huma.Stre
 }
 
 func (h *Sessions) execInput(ctx context.Context, in *feedExecInput) (*struct{}, error) {
-	run, err := h.exec(ctx, &in.SessionInput)
+	run, err := h.openedHere(ctx, core.ExecTask, &in.SessionInput)
 	if err != nil {
 		return nil, err
 	}

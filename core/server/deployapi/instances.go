@@ -2,6 +2,7 @@ package deployapi
 
 import (
 	"context"
+	"io"
 	"iter"
 	"maps"
 	"slices"
@@ -35,6 +36,10 @@ type Output interface {
 	// Exec runs the command of a run in its serving instance. Without an error, the last output has the exit status. If
 	// ctx ends before, it ends the command.
 	Exec(ctx context.Context, run *core.TaskRun, in <-chan core.ExecInput, out func(core.ExecOutput) error) error
+	// HoldForward records the start of a forwarded port, calls opened, and returns why the port has ended.
+	HoldForward(ctx context.Context, run *core.TaskRun, opened func() error) error
+	// ConnectForward connects to the port at a serving instance, and then joins that with the client that accept returns.
+	ConnectForward(ctx context.Context, run *core.TaskRun, accept func() (io.ReadWriteCloser, error)) error
 }
 
 // Instances has the operations on instances and their output.

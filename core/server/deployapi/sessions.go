@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 
@@ -15,7 +16,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// Sessions has the operations on interactive sessions in new instances, and on commands in serving ones.
+// Sessions has the operations on interactive sessions in new instances, on commands in serving ones, and on forwarded
+// ports.
 type Sessions struct {
 	Node     string
 	State    *state.State
@@ -24,6 +26,8 @@ type Sessions struct {
 
 	open  sync.Map // the sessions whose output this node streams: chan core.TerminalInput, by TaskRunID
 	execs sync.Map // the same for commands in serving instances: *openExec
+
+	forwards sync.Map // the same for forwarded ports: a context.Context that ends with the port
 }
 
 type openSessionInput struct {
@@ -55,7 +59,7 @@ type terminalInput struct {
 // Routes returns the operations.
 func (h *Sessions) Routes() []route.Route {
 	users := route.Admins.Or(core.PermissionSessions)
-	return append(h.execRoutes(),
+	return append(slices.Concat(h.execRoutes(), h.forwardRoutes()),
 		route.Write(route.Operation{
 			ID: "open-session", Path: "POST /v1/services/{service}/sessions",
 			Summary: "Create an instance for an interactive session with a command",

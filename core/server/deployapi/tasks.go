@@ -23,6 +23,8 @@ type TaskCommands interface {
 	ResumeTask(ctx context.Context, meta core.Meta, service, task string) (core.Task, error)
 	// OpenExec stores a command for a serving instance. The client is connected to the node via.
 	OpenExec(ctx context.Context, meta core.Meta, service, via string, exec core.Exec) (core.TaskRun, error)
+	// OpenForward is OpenExec for a forwarded port.
+	OpenForward(ctx context.Context, meta core.Meta, service, via, port string) (core.TaskRun, error)
 	// OpenSession creates an instance for an interactive session with a command.
 	OpenSession(
 		ctx context.Context, meta core.Meta, service string, command []string, withVolumes bool,

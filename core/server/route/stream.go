@@ -54,12 +54,12 @@ func Lines[T any](write func(ctx context.Context, line func(T) error) error) *hu
 			start()
 			return
 		}
-		sendError(response, err)
+		SendError(response, err)
 	}}
 }
 
-// sendError answers with an error from within a stream that has sent nothing.
-func sendError(response huma.Context, err error) {
+// SendError answers with an error from within a stream that has sent nothing.
+func SendError(response huma.Context, err error) {
 	ctx := response.Context()
 	if cause := context.Cause(ctx); core.CodeOf(cause) == core.CodeDenied {
 		err = cause // the server has ended the stream, because the caller's token is no longer valid

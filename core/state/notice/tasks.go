@@ -19,7 +19,7 @@ func (w *writer) describeTaskRun() {
 		about.Node = a.Node
 	}
 	before := oldObject[core.TaskRun](w)
-	if now.Terminal || now.Exec != nil {
+	if now.Terminal || now.IsConnection() {
 		w.describeSession(&now, before, about)
 		return
 	}
@@ -42,6 +42,11 @@ func (w *writer) describeTaskRun() {
 // describeSession describes who has opened a session, and with which command.
 func (w *writer) describeSession(now, before *core.TaskRun, about core.Notice) {
 	switch {
+	case before == nil && now.Forward != nil:
+		w.add(core.TopicTask, notable, about, "%s forwards port %s of %s", now.By, now.Forward.Port, now.Service)
+	case now.Forward != nil && now.State.Over() && !before.State.Over():
+		w.add(core.TopicTask, notable, about, "%s no longer forwards port %s of %s%s",
+			now.By, now.Forward.Port, now.Service, withReason(now.Result().Message))
 	case before == nil && now.Exec != nil:
 		w.add(core.TopicTask, notable, about, "%s runs a command in instance %s: %s",
 			now.By, now.Exec.Instance, strings.Join(now.Exec.Command, " "))

@@ -22,7 +22,7 @@ var subjects = []subject{
 	{"cmd/instar/", "e2e/guides e2e/rollouts"},
 	{"core/observe/ cmd/instar/internal/observe/", "e2e/rollouts/status e2e/console e2e/rollouts"},
 	{"core/observe/losses/", "e2e/cluster/cluster_check"},
-	{"core/node/output/", "e2e/rollouts/logs e2e/drivers/docker_exec"},
+	{"core/node/output/ core/platform/tunnel/", "e2e/rollouts/forward e2e/rollouts/logs e2e/drivers/docker_exec"},
 	{"core/deploy/tasks/ cmd/instar/internal/task/", "e2e/rollouts/task* e2e/environments/environment_task"},
 	{"core/feature/gitsource/ core/platform/git/", "e2e/rollouts/git* e2e/volumes/turns_git"},
 	{
@@ -78,12 +78,13 @@ var subjects = []subject{
 		"cmd/instar/internal/deploy/compose cmd/instar/internal/deploy/project core/spec/overlay",
 		"e2e/compose/TestBesideCompose e2e/compose e2e/guides/compose",
 	},
+	{"cmd/instar/internal/deploy/build core/build core/spec/build", "e2e/compose/build e2e/compose/TestBesideCompose"},
 	{"core/deploy/environments/ core/node/links/", "e2e/environments e2e/compose/network"},
 	{"plugins/traffic/ core/decide/routeset/ core/internal/filters/", "e2e/routes e2e/environments/links*"},
 	{"plugins/traffic/relay/ core/node/relay/", "e2e/cluster/wrong_address e2e/environments e2e/routes"},
 	{"plugins/traffic/keepalived/ core/node/addresses/", "e2e/routes/address*"},
 	{"core/platform/firewall/", "e2e/routes/firewall*"},
-	{"core/feature/acme/", "e2e/routes/certificate*"},
+	{"core/feature/acme/ examples/route53/", "e2e/routes/certificate*"},
 
 	// Access, audit and patching.
 	{

@@ -149,6 +149,9 @@ func (p *plan) grantFiles(host *container.HostConfig, target targetConfig) error
 		if !slices.Contains([]string{"", "ro", "rw"}, f.mode) {
 			return sdk.InvalidConfig("node_files", "%q is not a valid mode: use ro or rw", f.mode)
 		}
+		if _, err := os.Stat(f.source); f.isTimeZone() && p.bind && os.IsNotExist(err) { // Debian 13 has no /etc/timezone
+			continue
+		}
 		if err := p.checkNodeFile(f, target); err != nil {
 			return err
 		}
@@ -159,9 +162,14 @@ func (p *plan) grantFiles(host *container.HostConfig, target targetConfig) error
 	return nil
 }
 
+// isTimeZone reports whether a container only reads the time zone of the node, which every service may.
+func (f nodePath) isTimeZone() bool {
+	return f.mode == "ro" && slices.Contains([]string{"/etc/localtime", "/etc/timezone"}, f.source)
+}
+
 // checkNodeFile accepts no patterns: a service that can write to a directory could put a link to any file there.
 func (p *plan) checkNodeFile(f nodePath, target targetConfig) error {
-	if target.allowsPrivileges(p.spec.Service) {
+	if target.allowsPrivileges(p.spec.Service) || f.isTimeZone() {
 		return nil
 	}
 

@@ -54,7 +54,7 @@ func (t *target) checkBound() {
 	}
 }
 
-// replacedDirectories names the bound directories whose path leads to another one than the container has. A directory
+// replacedDirectories names the bound directories and read-only files whose path leads to another one than the container has. A directory
 // that was only moved does not count if the container can write to it: a replacement would start without that data.
 func (t *target) replacedDirectories(c found) (changes []string) {
 	if !c.State.Running || len(c.Mounts) == 0 || !t.isLocal() {
@@ -83,12 +83,20 @@ func (t *target) replacedDirectories(c found) (changes []string) {
 		}
 
 		current, err := os.Stat(m.Source)
-		if err != nil || !current.IsDir() {
+		if err != nil {
 			continue // no replacement could start
+		}
+
+		// The system replaces its sockets, its time zone and its users, for which no container should restart.
+		what := "directory "
+		if isOwnFile := current.Mode().IsRegular() && filepath.Dir(m.Source) != "/etc"; isOwnFile && !m.RW {
+			what = "file "
+		} else if !current.IsDir() {
+			continue
 		}
 		held, err := os.Stat(filepath.Join(process, "root", m.Destination))
 		if isDeleted || err == nil && !os.SameFile(current, held) {
-			changes = append(changes, "directory "+m.Source+" was replaced")
+			changes = append(changes, what+m.Source+" was replaced")
 		}
 	}
 	return sorted(changes)

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -26,11 +27,12 @@ func (u commands) applyCommand() *cli.Command {
 		Description: "Shows the changes, asks for confirmation, and follows the rollouts until the new revisions " +
 			"serve. If a rollout fails,\n" +
 			"the exit code is 1 and the previous revision keeps serving.\n\n" +
-			"It also reads the files of Docker Compose, with compose.instar.hcl beside them.\n\n" +
+			"It also reads the files of Docker Compose, with compose.instar.hcl beside them. " +
+			"Your Docker or Podman builds the images\nthat have a build, and only their changes are uploaded.\n\n" +
 			"Example:\n  instar apply shop.hcl -var version=2\n  instar apply compose.yaml -prune",
 		Flags: append(sourceFlags(), append(follow.RolloutFlags(),
 			&cli.BoolFlag{Name: "yes", Aliases: []string{"y", "auto-approve"}, Usage: "do not ask"},
-			uploadFlag(), rehearseFlag(), pruneFlag(), ui.ReasonFlag())...),
+			uploadFlag(), noBuildFlag(), rehearseFlag(), pruneFlag(), ui.ReasonFlag())...),
 		Action: connect.Action(u.apply),
 	}
 }
@@ -40,9 +42,10 @@ func (u commands) planCommand() *cli.Command {
 		Name: "plan", Usage: "show what apply would change, and why", ArgsUsage: "FILE|DIR…",
 		Description: "Exit code 0: no change, 2: changes, 1: error. A service keeps its number of instances if its " +
 			"declaration has no count.\n" +
+			"It builds the same images as apply, because a plan compares their digests.\n" +
 			"-o markdown prints the plan, or its error, for a comment on a merge request.\n\nExample:\n" +
 			"  instar plan shop.hcl -var version=2",
-		Flags: append(sourceFlags(), uploadFlag(), pruneFlag(), &cli.StringFlag{
+		Flags: append(sourceFlags(), uploadFlag(), noBuildFlag(), pruneFlag(), &cli.StringFlag{
 			Name: "reason", Usage: "the reason that apply will have: policies may require one",
 		}), Action: connect.Action(u.plan),
 	}
@@ -125,6 +128,9 @@ func (u commands) planned(c *cli.Context, api *client.Client, uploads *uploader)
 			return set, core.Plan{}, err
 		}
 		set, plan, err := u.planSet(c, api, uploads, set)
+		if err == nil && project.repeatOneShots(&set, &plan) {
+			set, plan, err = u.planSet(c, api, uploads, set)
+		}
 		project.explainRefusal(c, err)
 		project.addWarnings(c, &set, &plan)
 		return set, plan, err
@@ -132,6 +138,9 @@ func (u commands) planned(c *cli.Context, api *client.Client, uploads *uploader)
 
 	set, err := declaration.Evaluate(u.UI, c, drivers)
 	if err != nil {
+		return set, core.Plan{}, err
+	}
+	if err := uploads.buildAll(c, &set, nil); err != nil {
 		return set, core.Plan{}, err
 	}
 	return u.planSet(c, api, uploads, set)
@@ -153,6 +162,9 @@ func (u commands) planSet(
 	var plan core.Plan
 	send := func() (err error) {
 		plan, err = api.PlanFor(c.Context, c.String("reason"), set)
+		for i := range plan.Services {
+			plan.Services[i].Origin = cmp.Or(uploads.origins[plan.Services[i].Service], plan.Services[i].Origin)
+		}
 		return err
 	}
 	err := uploads.request(c.Context, &set, false, send)

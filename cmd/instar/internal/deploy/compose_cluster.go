@@ -28,6 +28,9 @@ func (p *composeProject) read(c *cli.Context, schemas spec.Schemas, uploads *upl
 		return draft, err
 	}
 
+	if err := uploads.buildAll(c, &draft, p.result.Builds); err != nil {
+		return draft, err
+	}
 	if c.Bool("upload") {
 		if err := uploads.uploadAll(c.Context, &draft); err != nil {
 			return draft, err
@@ -35,12 +38,16 @@ func (p *composeProject) read(c *cli.Context, schemas spec.Schemas, uploads *upl
 	}
 	err = uploads.request(c.Context, &draft, false, func() error { return p.readImages(c.Context, api, &draft) })
 	if err != nil {
-		p.sayNotes(c) // they say how to build an image
+		p.sayNotes(c) // one may name the cause
 		return draft, err
 	}
 	if err := p.readExisting(c.Context, api); err != nil {
 		return draft, err
 	}
+	if err := p.findBlankPasswords(c.Context, api); err != nil {
+		return draft, err
+	}
+	p.findFailingChecks(c.Context)
 	if err := p.readHostnames(c, api, schemas); err != nil {
 		return draft, err
 	}
@@ -51,10 +58,11 @@ func (p *composeProject) read(c *cli.Context, schemas spec.Schemas, uploads *upl
 	}
 	for _, d := range draft.Services {
 		if final := findDeclared(&set, d.Name); final != nil {
-			final.Upload = d.Upload
+			final.Spec.Artifact, final.Upload, final.Built = d.Spec.Artifact, d.Upload, d.Built
 		}
 	}
 
+	p.keepReleaseMarks(&set)
 	if err := p.findDropped(c, api, &set); err != nil {
 		return set, err
 	}

@@ -95,8 +95,5 @@ func (u commands) printInit(o project.Options, programs []project.Program, ignor
 	} else if ignoreFile != "" {
 		u.Say("%s %s is unchanged: check that it lists .git, .env and the declaration\n", u.Style.Warn("!"), ignoreFile)
 	}
-	if programs[0].Driver == "docker" {
-		u.Say("next:  docker build -t %s:1 %s\n", o.Name, programs[0].Path)
-	}
 	u.Say("next:  instar apply %s\n", o.File)
 }

@@ -45,6 +45,9 @@ func (u commands) revisionShow(c *cli.Context, api *client.Client) error {
 			u.Style.Bold(r.Service), r.Number,
 			r.Digest, r.Created.Local().Format("2006-01-02 15:04:05"), table.Clean(r.Spec.Artifact.Source),
 			r.Spec.Artifact.Digest, r.Spec.Compute.Driver)
+		if r.Built != nil {
+			u.Say("  built     from %s\n", table.Clean(r.Built.Text()))
+		}
 		u.Say("\n")
 		return u.PrintYAML(r.Spec)
 	})

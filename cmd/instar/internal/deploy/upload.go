@@ -4,13 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"slices"
-	"sync"
-	"sync/atomic"
 
-	"github.com/restic/chunker"
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
@@ -19,11 +15,8 @@ import (
 	"github.com/instarhq/instar/core/api/client"
 )
 
-// polynomial decides where pieces end. It is fixed, so that all clients cut the same content in the same way.
-const polynomial = chunker.Pol(0x3DA3358B4DC173)
-
 func uploadFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "upload", Usage: "upload this machine's files and images, even if nodes can get their own"}
+	return &cli.BoolFlag{Name: "upload", Usage: "send this machine's files and images, even if the nodes have their own"}
 }
 
 // maxUploads is how often one request uploads the same source. Each new leader needs it again.
@@ -34,17 +27,22 @@ type uploader struct {
 	*ui.UI
 	api    *client.Client
 	images map[string]string // the ids of the uploaded images, by service
+
+	origins map[string]string // of the built images, by service
+	unbuilt map[string]error  // why the image of a service was not built
 }
 
 func (u commands) newUploader(api *client.Client) *uploader {
-	return &uploader{u.UI, api, map[string]string{}}
+	return &uploader{
+		UI: u.UI, api: api, images: map[string]string{}, origins: map[string]string{}, unbuilt: map[string]error{},
+	}
 }
 
 // uploadAll uploads every source of a set that this machine has.
 func (u *uploader) uploadAll(ctx context.Context, set *core.Set) error {
 	for i := range set.Services {
 		d := &set.Services[i]
-		if d.Upload != nil {
+		if d.Upload != nil || d.Spec.Artifact.IsUploaded() {
 			continue
 		}
 		source, err := u.findSource(ctx, &d.Spec)
@@ -78,6 +76,10 @@ func (u *uploader) request(ctx context.Context, set *core.Set, isPlanned bool, s
 		d := &set.Services[at]
 		source, lack := u.findSource(ctx, &d.Spec)
 		if source == nil || cause.Code != core.CodeNotFound || uploads[d.Name] == maxUploads {
+			if why := u.unbuilt[d.Name]; why != nil && source == nil {
+				return ui.Failed("%s is not built, because %v; and neither this machine nor the nodes can find its image %s",
+					d.Name, why, d.Spec.Artifact.Source).WithHint("apply on a machine that can build it; the nodes say: %v", cause)
+			}
 			return hintUpload(cause, d, source, lack)
 		}
 		uploads[d.Name]++
@@ -137,54 +139,4 @@ func (u *uploader) upload(ctx context.Context, d *core.Declared, source *localSo
 	}
 	d.Upload, u.images[d.Name] = upload, source.image
 	return nil
-}
-
-// sender sends the pieces that the leader lacks, and counts their bytes.
-type sender struct {
-	api         *client.Client
-	service     string
-	sent, total atomic.Int64
-}
-
-// sendSource is sendAll for the content of a source.
-func (s *sender) sendSource(ctx context.Context, source *localSource) (core.Digest, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	r, w := io.Pipe()
-	var group sync.WaitGroup
-	defer group.Wait()
-	defer cancel()
-	defer func() { _ = r.Close() }() // ends the writer
-	group.Go(func() { w.CloseWithError(source.write(ctx, w)) })
-	return s.sendAll(ctx, r)
-}
-
-// sendAll returns the digest of the list of pieces.
-func (s *sender) sendAll(ctx context.Context, content io.Reader) (core.Digest, error) {
-	pieces := chunker.NewWithBoundaries(content, polynomial, chunker.MinSize, core.MaxPieceBytes/2)
-	list := []byte("\n") // a request needs a body, also for an empty file
-	for {
-		piece, err := pieces.Next(nil)
-		if errors.Is(err, io.EOF) {
-			return s.send(ctx, list)
-		}
-		if err != nil {
-			return "", err
-		}
-		digest, err := s.send(ctx, piece.Data)
-		if err != nil {
-			return "", err
-		}
-		list = fmt.Appendln(list, digest)
-	}
-}
-
-func (s *sender) send(ctx context.Context, data []byte) (core.Digest, error) {
-	digest := core.DigestBytes(data)
-	s.total.Add(int64(len(data)))
-	missing, err := s.api.MissingPieces(ctx, s.service, []core.Digest{digest})
-	if err != nil || len(missing) == 0 {
-		return digest, err
-	}
-	s.sent.Add(int64(len(data)))
-	return digest, s.api.UploadPiece(ctx, s.service, digest, data)
 }

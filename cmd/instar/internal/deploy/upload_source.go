@@ -1,7 +1,6 @@
 package deploy
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -9,18 +8,14 @@ import (
 	"io/fs"
 	"math"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/instarhq/instar/cmd/instar/internal/declaration"
+	"github.com/instarhq/instar/cmd/instar/internal/deploy/build"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/plugins/compute/process/pack"
 )
-
-// inspectLimit is how long the engine of this machine may take to find an image.
-const inspectLimit = 20 * time.Second
 
 // localSource is a file, a folder or an image of this machine.
 type localSource struct {
@@ -132,31 +127,10 @@ func folderAt(path string) pack.Folder {
 }
 
 func findImage(ctx context.Context, name string) (*localSource, error) {
-	ctx, cancel := context.WithTimeout(ctx, inspectLimit)
-	defer cancel()
-	var out strings.Builder
-	if err := runEngine(ctx, &out, "image", "inspect", "--format", "{{.Id}}", "--", name); err != nil {
+	id, err := build.FindImage(ctx, name)
+	if err != nil {
 		return nil, err
 	}
-	id := strings.TrimSpace(out.String())
-	return &localSource{name: filepath.Base(name), image: id, write: func(ctx context.Context, w io.Writer) error {
-		return runEngine(ctx, w, "save", id) // a name without a tag would save all its tags
-	}}, nil
-}
-
-// runEngine runs docker, or else podman. Only these programs know the user's contexts and virtual machines.
-func runEngine(ctx context.Context, out io.Writer, args ...string) error {
-	for _, program := range []string{"docker", "podman"} {
-		var said bytes.Buffer
-		cmd := exec.CommandContext(ctx, program, args...)
-		cmd.Stdout, cmd.Stderr = out, &said
-		err := cmd.Run()
-		if err == nil {
-			return nil
-		}
-		if !errors.Is(err, exec.ErrNotFound) {
-			return fmt.Errorf("%s: %s (%w)", program, bytes.TrimSpace(said.Bytes()), err)
-		}
-	}
-	return errors.New("neither docker nor podman is installed")
+	write := func(ctx context.Context, w io.Writer) error { return build.Save(ctx, id, w) }
+	return &localSource{name: filepath.Base(name), image: id, write: write}, nil
 }

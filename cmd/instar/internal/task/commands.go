@@ -13,5 +13,5 @@ type commands struct{ *ui.UI }
 // Commands returns the commands of this package.
 func Commands(streams *ui.UI) []*cli.Command {
 	u := commands{streams}
-	return []*cli.Command{u.taskCommand(), u.runCommand(), u.execCommand()}
+	return []*cli.Command{u.taskCommand(), u.runCommand(), u.execCommand(), u.forwardCommand()}
 }

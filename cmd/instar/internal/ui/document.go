@@ -56,7 +56,8 @@ func (u *UI) Begin(l *cmdline.Line) {
 // isStream reports whether a command must print its output before it ends.
 func isStream(l *cmdline.Line) bool {
 	follows, _ := strconv.ParseBool(l.Values["f"]) // false without the flag
-	return follows || slices.Contains([]string{"logs", "task logs", "run", "exec", "console"}, l.Name())
+	streams := []string{"logs", "task logs", "run", "exec", "console", "port-forward"}
+	return follows || slices.Contains(streams, l.Name())
 }
 
 func (r *result) isForPrograms() bool { return r.format == "json" || r.format == "yaml" }

@@ -95,11 +95,21 @@ func (s *snapshot) isOn(bridges []string, local, client netip.Addr) bool {
 		return true
 	}
 
-	name := ""
+	return slices.Contains(bridges, s.projectBridgeOf(client))
+}
+
+// projectBridgeOf returns the bridge of a client's project; empty: it is in none.
+func (s *snapshot) projectBridgeOf(client netip.Addr) (name string) {
 	for _, n := range s.networks {
 		if n.prefix.Contains(client) && strings.HasPrefix(n.name, sdk.ProjectBridgePrefix) {
 			name = n.name
 		}
 	}
-	return slices.Contains(bridges, name)
+	return name
+}
+
+// IsInProject reports whether a client that Admits has admitted is a container of a project.
+func (g *Guard) IsInProject(client netip.Addr) bool {
+	s := g.latest.Load()
+	return s != nil && s.projectBridgeOf(client) != ""
 }

@@ -43,7 +43,7 @@ func newConn(l *Listener, c *client, nc net.Conn) *conn {
 	_, secure := nc.(*tls.Conn)
 	h := &conn{listener: l, client: c, nc: nc, settings: l.server.settings.Load()}
 	h.peer.secure = secure
-	h.peer.setAddress(c.RemoteAddr().String(), h.settings)
+	h.peer.setAddress(c.RemoteAddr().String(), h.settings, &l.server.bridges)
 	h.in = http1.NewReader(nc, make([]byte, headBuffer))
 	// Not nc: TLS would send a close alert first, and an abort must not wait.
 	h.x.init(l.server, h.settings.ConnectPatience, func() { _ = c.Close() }, h.watch)

@@ -129,7 +129,7 @@ func (h *h2Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.x.begin(time.Now())
 	s.setEnd()
 	s.peer.secure, _ = r.Context().Value(secureKey{}).(bool)
-	s.peer.setAddress(r.RemoteAddr, settings)
+	s.peer.setAddress(r.RemoteAddr, settings, &h.listener.server.bridges)
 	if err := s.convert(); err != nil {
 		malformed(err).write(w)
 		return

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/instarhq/instar/plugins/traffic/proxy/bridge"
 	"github.com/instarhq/instar/plugins/traffic/proxy/filter"
 	"github.com/instarhq/instar/plugins/traffic/proxy/http1"
 	"github.com/instarhq/instar/plugins/traffic/trusted"
@@ -18,13 +19,15 @@ type peer struct {
 	address string // with the port
 	ip      string
 	trusted bool // a proxy whose own forwarding fields are believed
+	sibling bool // a container of a project, whose requests get no forwarding fields: the engine would add none
 	secure  bool
 }
 
-func (p *peer) setAddress(address string, settings *Settings) {
+func (p *peer) setAddress(address string, settings *Settings, bridges *bridge.Guard) {
 	if addr, err := netip.ParseAddrPort(address); err == nil {
 		ip := addr.Addr().Unmap().WithZone("")
 		p.address, p.ip, p.trusted = address, ip.String(), settings.trusts(ip)
+		p.sibling = p.trusted && settings.Access.BridgeOnly && bridges.IsInProject(ip)
 	}
 }
 
@@ -52,7 +55,9 @@ func (p *peer) appendRequest(dst []byte, r *http1.Request) []byte {
 		case http1.KindOther:
 			dst = http1.AppendField(dst, f.Name, f.Value)
 		case http1.KindForwardedFor:
-			if isTrusted && len(f.Value) > 0 {
+			if p.sibling {
+				dst = http1.AppendField(dst, f.Name, f.Value)
+			} else if isTrusted && len(f.Value) > 0 {
 				if before != nil {
 					before = append(append(before[:len(before):len(before)], ", "...), f.Value...)
 				} else {
@@ -74,6 +79,9 @@ func (p *peer) appendRequest(dst []byte, r *http1.Request) []byte {
 				dst = append(dst, "TE: trailers\r\n"...)
 			}
 		}
+	}
+	if p.sibling {
+		return appendRequestFraming(dst, r)
 	}
 	dst = append(dst, "X-Forwarded-For: "...)
 	switch {

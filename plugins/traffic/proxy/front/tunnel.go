@@ -64,7 +64,7 @@ func (l *Listener) serveTCP(c *client, conn net.Conn, r *route.Route) {
 	now := time.Now()
 	x.begin(now)
 	var from peer
-	from.setAddress(c.RemoteAddr().String(), l.server.settings.Load())
+	from.setAddress(c.RemoteAddr().String(), l.server.settings.Load(), &l.server.bridges)
 	if x.runFilter(r, r.Options().Filter, &from, &http1.Request{}) != nil {
 		return
 	}

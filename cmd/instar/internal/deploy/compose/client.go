@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/instarhq/instar/core"
 )
 
 // Behind a route, all clients have the address of the bridge, which is a private one. The engine keeps their addresses.
@@ -46,7 +48,12 @@ func (c *converter) noteClientAddress(s *service, route string, p types.ServiceP
 		where = "In the declaration"
 	}
 
-	c.noteBroken(s.key("ports", fmt.Sprint(p.Target)), "rules by address inside the container stop working: ALL clients "+
-		"come from a private address. %s, %s`route %q { allow = [\"10.0.0.0/8\"] }` guards the route", where, keep, route)
-	c.result.Notes[len(c.result.Notes)-1].route = route
+	// The first plan has said it.
+	if slices.ContainsFunc(c.Existing[s.name].Routes, func(r core.RouteSpec) bool { return r.BlockName() == route }) {
+		return
+	}
+	c.note(s.key("ports", fmt.Sprint(p.Target)), "rules by address inside the container see only a private one. "+
+		"%s, %s`route %q { allow = [\"10.0.0.0/8\"] }` guards the route", where, keep, route)
+	last := &c.result.Notes[len(c.result.Notes)-1]
+	last.route, last.kind = route, last.Text // each has its own remedy
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/hashicorp/hcl/v2/hclwrite"
 
+	"github.com/instarhq/instar/cmd/instar/internal/deploy/build"
 	"github.com/instarhq/instar/core"
 )
 
@@ -35,6 +36,8 @@ type Options struct {
 	Images    map[string]core.Image // by service
 	Hostnames map[string]string     // that services have, or had under Compose
 	Published map[string][]string   // by service: its attribute publish, which the overlay may have set
+	Blank     []string              // the variables of passwords that have no value in the cluster, either
+	Failing   map[string]string     // by its name in the files: the output of a healthcheck that fails under Compose
 }
 
 // Result is a declaration, and what its user must know.
@@ -53,6 +56,11 @@ type Result struct {
 	Inactive []string `json:"-"` // the services of other profiles
 	EnvFiles []string `json:"-"` // that were read
 	Unnamed  []string `json:"-"` // the services that would keep a host name of Options.Hostnames
+
+	ComposeName string                  `json:"-"` // of the project, as Compose spells it
+	Builds      map[string]build.Extras `json:"-"` // by service
+	// Awaited has, for each one-shot service that is no task of another one, the services that wait for it.
+	Awaited map[string][]string `json:"-"`
 
 	variables []string // that the files use
 }
@@ -121,6 +129,7 @@ func Import(ctx context.Context, o Options) (*Result, error) {
 	}
 	c.result = Result{File: filepath.Join(o.Out, c.prefix+".hcl"), Required: map[string]string{}}
 	c.result.Project, c.result.EnvFiles = c.prefix, in.EnvFiles
+	c.result.ComposeName, c.result.Builds = in.project.Name, map[string]build.Extras{}
 	err = c.readServices()
 	if err != nil {
 		return nil, err

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -104,6 +105,12 @@ func (c *converter) checkFiles(s *service) error {
 			return c.positions.find(s.key("secrets", use.Source)).errorf("no secret named %q", use.Source)
 		}
 	}
+	for _, use := range cmp.Or(s.Build, &types.BuildConfig{}).Secrets {
+		if secret := c.project.Secrets[use.Source]; secret.File+secret.Environment == "" {
+			return c.positions.find(s.key("build", "secrets")).errorf("no secret named %q has a file or an environment",
+				use.Source)
+		}
+	}
 	return nil
 }
 
@@ -197,9 +204,14 @@ func (c *converter) mountBound(s *service, m types.ServiceVolumeConfig) bool {
 	default:
 		c.mountFile(s, file, m.Target, false)
 	}
-	if !m.ReadOnly {
-		c.note(s.key("volumes", m.Target),
-			"the file is read-only now. If the program writes to it, use a volume or node_files")
+
+	switch at := s.key("volumes", m.Target); {
+	case !m.ReadOnly:
+		c.note(at, "the container gets a read-only copy, which only an apply renews. If the program writes to the file, "+
+			"use a volume or node_files")
+	case !isInline:
+		c.note(at, "the container gets a copy, which only an apply renews. If a program rewrites the file, apply after "+
+			"that, or bind its directory")
 	}
 	return true
 }
@@ -232,7 +244,9 @@ func (c *converter) nodeFile(s *service, m types.ServiceVolumeConfig) string {
 		c.note(at, "the node must have this file. It is no config, because it is missing, empty or large, or has data")
 	}
 	s.isSingle = s.isSingle || !m.ReadOnly
-	c.allow("allowed_node_files", nodePath(file, file, mode))
+	if !m.ReadOnly || !slices.Contains([]string{"/etc/localtime", "/etc/timezone"}, file) { // the driver allows these
+		c.allow("allowed_node_files", nodePath(file, file, mode))
+	}
 	return nodePath(file, path.Join("/", m.Target), mode)
 }
 

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/instarhq/instar/core"
 )
 
 // Docker's defaults, and instar's limit.
@@ -82,6 +84,10 @@ func (c *converter) writeHealth(s *service) {
 		}
 		return
 	}
+	if output, fails := c.Failing[s.Name]; fails {
+		c.noteBroken(s.key("healthcheck"), "it fails under Compose now: %.200s. instar sends no client to such a "+
+			"container. Before you run down, mend the test, or set disable: true", oneLine(output))
+	}
 	b := c.healthBlock(s, at, test).flag("keep_unhealthy", true)
 	b.text("interval", duration(min(max(timeOr(h.Interval, dockerCheckTime), 100*time.Millisecond), time.Hour)))
 	b.text("timeout", duration(min(timeOr(h.Timeout, dockerCheckTime), time.Hour)))
@@ -100,14 +106,32 @@ func (c *converter) writePortCheck(s *service, number int) {
 		flag("allow_loopback", isPublished && !isStore).flag("allow_closed", !isStore).flag("keep_unhealthy", true)
 }
 
+// fetchOfTest returns the groups of fetchRE if the test of a service only requests a page at its only port.
+func (s *service) fetchOfTest() []string {
+	test := s.healthTest()
+	if len(test) < 2 || len(s.ports) != 1 || !s.ports[0].isUsed {
+		return nil
+	}
+
+	m := fetchRE.FindStringSubmatch(strings.Join(test[1:], " "))
+	if m == nil || strconv.Itoa(s.ports[0].number) != cmp.Or(m[2], "80") {
+		return nil
+	}
+	return m
+}
+
+// hasHTTPCheck reports whether the node checks a service from outside now. That stays, because its image may lack the
+// program of its test.
+func (c *converter) hasHTTPCheck(s *service) bool {
+	return slices.ContainsFunc(c.Existing[s.name].Health, func(h core.HealthCheck) bool { return h.Type == core.CheckHTTP })
+}
+
 func (c *converter) healthBlock(s *service, at key, test []string) *block {
 	if len(test) == 0 {
 		return s.block.add("health", "command") // that of the image
 	}
 	command := test[1:]
-	// With an HTTP check, the calls of other services switch between two requests, and no connection is cut.
-	m := fetchRE.FindStringSubmatch(strings.Join(command, " "))
-	if m != nil && len(s.ports) == 1 && s.ports[0].isUsed && strconv.Itoa(s.ports[0].number) == cmp.Or(m[2], "80") {
+	if m := s.fetchOfTest(); m != nil && c.hasHTTPCheck(s) {
 		c.noteHarmless(at, "the node sends this request itself, from outside of the container")
 		return s.block.add("health", "http").text("port", s.portName(s.ports[0].number)).text("path", m[3]).
 			set("headers", object(map[string]string{"Host": m[1]}, quote))

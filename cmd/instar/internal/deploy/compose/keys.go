@@ -18,8 +18,11 @@ var handled = map[tree.Path]string{
 		"env_file environment expose extra_hosts gpus healthcheck hostname image init label_file labels links logging " +
 		"mem_limit network_mode networks ports profiles read_only restart scale secrets security_opt shm_size " +
 		"stop_grace_period stop_signal sysctls tmpfs ulimits user volumes volumes_from working_dir " +
-		"privileged pid ipc uts cgroup",
-	"services.*.build":                         "context dockerfile target args",
+		"privileged pid ipc uts cgroup pre_stop pull_policy",
+	"services.*.build": "context dockerfile dockerfile_inline target args secrets network labels ssh no_cache pull " +
+		"cache_from extra_hosts shm_size tags additional_contexts",
+	"services.*.build.secrets.*":               "source target",
+	"services.*.pre_stop.*":                    "command working_dir environment",
 	"services.*.configs.*":                     "source target mode uid gid",
 	"services.*.secrets.*":                     "source target",
 	"services.*.depends_on.*":                  "condition required restart",
@@ -49,11 +52,12 @@ var coolifyKeys = []tree.Path{
 
 // advice says what to do about keys that are not converted. The first entry that has a part of the key counts.
 var advice = []struct{ names, text string }{
-	{"build", "pass it to docker build"},
+	{"platform platforms", "each node runs the image for its own platform. Add a constraint if only some can"},
+	{"build", "the build runs without it. If it is needed, build the image yourself, and apply with -no-build"},
+	{"pre_stop", "the command runs with the user and the rights of the container's program"},
 	{"userns_mode", "containers use the engine's setting for user namespaces"},
 	{"tty stdin_open", "instances have no terminal, so a program that waits for input ends. instar run gives one"},
-	{"platform", "each node runs the image for its own platform. Add a constraint if only some can"},
-	{"pull_policy pull_refresh_after", "instar apply pins the current image of the tag. Nothing to do"},
+	{"pull_refresh_after", "instar apply pins the current image of the tag. Nothing to do"},
 	{"dns dns_search dns_opt domainname", "containers use the engine's DNS settings. Set them in its daemon.json"},
 	{"internal", "its containers CAN reach other networks. Limit them with the node's firewall"},
 	{"external external_links", "to call containers of other projects, import them too, and add them to names"},
@@ -68,15 +72,15 @@ var advice = []struct{ names, text string }{
 	{"uid gid mode", "set the owner and the mode of the file in mount_permissions"},
 	{"group_add", `a container has one group: set user = "USER:GROUP"`},
 	{"runtime", "containers use the engine's default runtime. For NVIDIA's, set gpus"},
-	{"pre_start post_start pre_stop jobs", "declare a task, or run it in the command of the service"},
+	{"pre_start post_start jobs", "declare a task, or run it in the command of the service"},
 	{"develop attach", "it is for development. Nothing to do"},
 }
 
 // rankedKeys has the keys of advice whose rank is not Differs.
 var rankedKeys = map[Rank]string{
 	Broken: "internal external external_links ipv4_address ipv6_address mac_address group_add runtime " +
-		"pre_start post_start pre_stop jobs",
-	Harmless: "pull_policy pull_refresh_after restart_policy start_interval develop attach",
+		"pre_start post_start jobs",
+	Harmless: "pull_refresh_after restart_policy start_interval develop attach",
 }
 
 func rankOf(k key) Rank {

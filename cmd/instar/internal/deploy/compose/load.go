@@ -111,6 +111,9 @@ func (in *input) readEnvironment() error {
 		}
 	}
 	maps.Copy(in.env, in.Variables)
+	for _, name := range in.Blank {
+		in.env[name] = ""
+	}
 	if len(in.Profiles) == 0 {
 		in.Profiles = splitList(in.env["COMPOSE_PROFILES"])
 	}

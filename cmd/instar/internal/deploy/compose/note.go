@@ -35,7 +35,7 @@ type Note struct {
 
 	service string
 	source  string // it holds only while a volume has this source
-	route   string // it holds only while this route admits all addresses. Such notes are first
+	route   string // it holds only while this route admits all addresses. Such notes are the first of their rank
 	kind    string // the same for notes that say the same about other places
 }
 
@@ -108,9 +108,9 @@ func (c *converter) noteAt(e entry, rank Rank, format string, args ...any) {
 func compareNotes(a, b Note) int {
 	place := func(n Note) int {
 		if n.route != "" {
-			return -1
+			return 2*slices.Index(ranks, n.Rank) - 1
 		}
-		return slices.Index(ranks, n.Rank)
+		return 2 * slices.Index(ranks, n.Rank)
 	}
 	return cmp.Or(place(a)-place(b), cmp.Compare(a.File, b.File), a.Line-b.Line)
 }

@@ -16,6 +16,7 @@ type Secret struct {
 	Services []string `json:"services"`
 	Origin   string   `json:"origin"` // its name in the compose file
 	Value    string   `json:"-"`      // empty: the files do not have it
+	Unset    string   `json:"-"`      // the variable without a value for which Compose would insert an empty text
 
 	file string // from which apply reads it, relative to the declaration
 }
@@ -55,7 +56,12 @@ func (c *converter) secretFor(s *service, ref reference) *Secret {
 	case !c.passwords[ref.name] && c.env[ref.name] != ref.value:
 		origin = s.Name + " " + ref.name
 	}
-	return c.addSecret(s, Secret{Origin: origin, Value: ref.value})
+
+	secret := c.addSecret(s, Secret{Origin: origin, Value: ref.value})
+	if ref.presence == blank && !coolifyRE.MatchString(ref.name) { // Coolify would generate a password
+		secret.Unset = ref.name
+	}
+	return secret
 }
 
 // isDistinctive reports whether a password is unlikely to be a name of something else, as "postgres" is.
@@ -99,7 +105,9 @@ func (c *converter) concealEnv(s *service, name, value string) {
 		if ref.presence == omitted {
 			delete(s.env, name)
 		}
-		c.note(s.key("environment", name), "it has no value. To give it one, declare a secret, and use it in env")
+		if !c.IsSource {
+			c.note(s.key("environment", name), "it has no value. To give it one, declare a secret, and use it in env")
+		}
 	default:
 		if c.plain(value) != "" && c.contains(value, func(ref reference) bool { return ref.presence == blank }) {
 			c.note(s.key("environment", name), "a $ begins a variable without a value. To keep the $, write $$")

@@ -3,7 +3,6 @@ package compose
 import (
 	"cmp"
 	"fmt"
-	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
@@ -21,7 +20,7 @@ var (
 
 func (c *converter) writeService(s *service) {
 	s.block = newBlock("service", s.name)
-	s.block.add("artifact").set("source", c.image(s))
+	c.writeArtifact(s)
 	s.compute = s.block.add("compute", "docker")
 	s.isSingle = c.knownImage(s).isStore || schedulerRE.MatchString(s.Name)
 	if s.isSingle && !s.hasReplicas() && !s.isOneShot {
@@ -31,7 +30,8 @@ func (c *converter) writeService(s *service) {
 	c.writeContainer(s)
 	writeResources(s)
 	for _, p := range s.ports {
-		s.block.add("port", p.name).set("number", strconv.Itoa(p.number)).flag("early", s.isEarly)
+		b := s.block.add("port", p.name).set("number", strconv.Itoa(p.number)).flag("early", s.isEarly)
+		b.flag("http", s.fetchOfTest() != nil && !c.hasHTTPCheck(s))
 	}
 	for _, number := range s.imagePorts {
 		s.block.add("port", "tcp-"+strconv.Itoa(number)).set("number", strconv.Itoa(number)).flag("early", s.isEarly)
@@ -45,6 +45,7 @@ func (c *converter) writeService(s *service) {
 		c.writeCoolifyRoutes(s)
 	}
 	s.block.blocks = append(s.block.blocks, tasks...)
+	c.writeStopTasks(s)
 	c.writeDeploy(s)
 	c.writeHostname(s)
 	c.writeRestart(s)
@@ -70,53 +71,13 @@ func (c *converter) writeRestart(s *service) {
 	}
 	if s.mayEnd() && !slices.ContainsFunc(s.block.blocks, serves) {
 		s.block.flag("may_complete", true)
-		c.note(s.key("restart"), "if it exits with 0, it runs again only after a change or a reboot. After any other end "+
-			"a new container starts, without the files outside of volumes")
-		return
 	}
-	c.note(s.key("restart"), "whenever it ends, a new container starts, without the files outside of volumes")
-}
-
-// image returns the expression for the image. Services with the same build share a variable.
-func (c *converter) image(s *service) string {
-	if s.Build == nil {
-		for _, ref := range c.split(s.Image) {
-			if ref != nil && ref.presence == blank && !imageRE.MatchString(c.plain(s.Image)) {
-				c.marker(reference{name: ref.name, presence: required})
-			}
-		}
-		return c.expression(s, s.Image, quote)
+	if s.neverRestarts() {
+		c.note(s.key("restart"), "if it fails, a new container starts, without the files outside of volumes")
 	}
-	owner := first(c.services, func(o *service) bool { return o.Image == s.Image && reflect.DeepEqual(o.Build, s.Build) })
-	tag := cmp.Or(c.plain(s.Image), c.project.Name+"-"+strings.ToLower(owner.Name))
-	if owner == s {
-		c.note(s.key("build"), "instar apply uploads the image. Build it first: %s", c.buildCommand(s.Build, tag))
-	}
-	if s.Image != "" {
-		return c.expression(s, s.Image, quote)
-	}
-	return c.declare(owner.Name+" image", "string", func(v *variable) { v.block.text("default", tag) }).String()
 }
 
 var imageRE = regexp.MustCompile(`^\w+([-.:/@]-*\w+)*$`)
-
-func (c *converter) buildCommand(b *types.BuildConfig, tag string) string {
-	words := []string{"docker", "build", "-t", tag}
-	if b.Dockerfile != "" && b.Dockerfile != "Dockerfile" {
-		words = append(words, "-f", joinPath(b.Context, b.Dockerfile))
-	}
-	if b.Target != "" {
-		words = append(words, "--target", b.Target)
-	}
-	for name, value := range inOrder(b.Args) {
-		if value != nil && !c.hasPassword(name, *value) {
-			name += "=" + *value
-		}
-		words = append(words, "--build-arg", name)
-	}
-	dir := c.replace(c.concealLiterals(b.Context, false), func(reference) string { return "PASSWORD" })
-	return strings.Join(each(append(words, dir), shellQuote), " ")
-}
 
 func writeResources(s *service) {
 	limits := cmp.Or(s.Deploy.Resources.Limits, &types.Resource{})
@@ -133,6 +94,12 @@ func writeResources(s *service) {
 	}
 }
 
+// mayBeLoneWorker reports whether a service has no clients, and says nothing about several instances.
+func (s *service) mayBeLoneWorker() bool {
+	saysSo := s.isOneShot || s.hasReplicas() || s.Deploy.UpdateConfig != nil
+	return !saysSo && !slices.ContainsFunc(s.ports, func(p *port) bool { return p.isUsed })
+}
+
 // writeDeploy sets how many instances run, where, and how they are replaced.
 func (c *converter) writeDeploy(s *service) {
 	s.isSingle = s.isSingle && !s.hasReplicas() && !s.isOneShot
@@ -146,12 +113,12 @@ func (c *converter) writeDeploy(s *service) {
 	}
 	if s.isSingle {
 		s.block.text("instances", "single")
-	} else if !s.isOneShot && !s.isGlobal() && s.Deploy.UpdateConfig == nil {
-		c.note(s.key(), `in a release, the old container runs beside the new one, and each has its own host name. If it `+
-			`must run once, set instances = "single"`)
+	} else if s.mayBeLoneWorker() && c.Existing[s.name].Compute.Driver == "" {
+		c.note(s.key(), `in a release, the old container runs beside the new one. If it must run once, set `+
+			`instances = "single"`)
 	}
-	if s.StopGracePeriod != nil {
-		s.block.text("grace", duration(max(time.Duration(*s.StopGracePeriod), time.Millisecond)))
+	if s.StopGracePeriod != nil || len(s.PreStop) > 0 {
+		s.block.text("grace", duration(s.grace()+time.Duration(len(s.PreStop))*s.hookTime()))
 	}
 	if s.Deploy.Mode == "global-job" {
 		c.noteBroken(s.key("deploy", "mode"), "not converted: its task runs on one node only")

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/compose-spec/compose-go/v2/types"
 )
@@ -95,6 +96,15 @@ func (c *converter) findTasks() {
 	for more := true; more; {
 		more = slices.ContainsFunc(slices.Clone(c.services), c.mergeTask)
 	}
+
+	c.result.Awaited = map[string][]string{}
+	for _, task := range c.services {
+		for _, s := range c.services {
+			if task.isOneShot && c.waitsFor(s, task, map[*service]bool{}) {
+				c.result.Awaited[task.name] = append(c.result.Awaited[task.name], s.name)
+			}
+		}
+	}
 }
 
 // mergeTask makes a one-shot service a task of one of its dependents, for which the others then wait.
@@ -178,7 +188,11 @@ func (c *converter) writeProgram(s *service) (tasks []*block) {
 		expression = v.String()
 	}
 	addTask(s, expression)
-	c.note(s.key(), "its task runs whenever this service changes, not with each apply")
+	if c.IsSource && c.result.Awaited[s.name] != nil {
+		c.note(s.key(), "it runs when an apply releases it or a service that waits for it, not with each apply")
+	} else {
+		c.note(s.key(), "its task runs whenever this service changes, not with each apply")
+	}
 	return tasks
 }
 
@@ -187,3 +201,46 @@ const maxRetries = 10
 
 // unlimited stands for a time limit that Compose does not have.
 const unlimited = "168h"
+
+// dockerGrace is the default of stop_grace_period.
+const dockerGrace = 10 * time.Second
+
+func (s *service) grace() time.Duration {
+	return max(time.Duration(*cmp.Or(s.StopGracePeriod, new(types.Duration(dockerGrace)))), time.Millisecond)
+}
+
+// hookTime is the timeout of each command of pre_stop. Under Compose, it has none, and the grace begins after it.
+func (s *service) hookTime() time.Duration { return max(s.grace(), dockerGrace) }
+
+// writeStopTasks converts pre_stop.
+func (c *converter) writeStopTasks(s *service) {
+	if s.isOneShot {
+		s.PreStop = nil // it ends by itself
+	}
+
+	for i, hook := range s.PreStop {
+		at, command := s.key("pre_stop"), []string(hook.Command)
+		if hook.WorkingDir != "" {
+			command = append([]string{"/bin/sh", "-c", `cd "$0" && exec "$@"`, hook.WorkingDir}, command...)
+		}
+
+		var variables []string
+		for name, value := range inOrder(hook.Environment) {
+			if value != nil {
+				variables = append(variables, name+"="+*value)
+			}
+		}
+		if variables != nil {
+			command = slices.Concat([]string{"env"}, variables, command)
+		}
+
+		command = c.moveSecrets(s, at, c.concealArguments(command))
+		if slices.ContainsFunc(command, c.hasSecret) {
+			command = c.throughShell(s, at, command)
+		}
+		name := strings.TrimSuffix("pre-stop-"+strconv.Itoa(i+1), "-1")
+		s.block.add("task", name).text("when", "before_stop").set("command", c.arguments(s, command)).
+			text("timeout", duration(s.hookTime()))
+		c.note(at, "each command is ended after %s. For more, raise stop_grace_period", duration(s.hookTime()))
+	}
+}

@@ -94,7 +94,7 @@ func (c *converter) expression(s *service, text string, form func(string) string
 }
 
 func (c *converter) noteBlankVariables() {
-	var names []string
+	names := slices.Clone(c.Blank)
 	for name, v := range inOrder(c.variables) {
 		if v.isBlank {
 			names = append(names, name)
@@ -103,8 +103,8 @@ func (c *converter) noteBlankVariables() {
 	switch {
 	case names == nil:
 	case c.IsSource:
-		c.note(key{"services"}, "no value for %s, which instar does not read from the shell. Set values in .env",
-			english.Some(names, 10))
+		c.note(key{"services"}, "%s %s empty, as under Compose. instar reads values from .env, not from the shell",
+			english.Some(sortedSet(names), 10), english.Plural(len(names), "is", "are"))
 	default:
 		c.note(key{"services"}, "no value for %s, which the import does not read from the shell. To set one, "+
 			"apply with -var %s=VALUE", english.Some(names, 10), c.variables[names[0]].name)

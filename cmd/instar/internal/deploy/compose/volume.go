@@ -3,6 +3,7 @@ package compose
 import (
 	"cmp"
 	"fmt"
+	"os"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -88,7 +89,7 @@ func (c *converter) findVolumes() {
 				c.noteBroken(at, "not converted: add a volume whose source is a directory of the node")
 				continue
 			case m.Type == types.VolumeTypeBind:
-				want.id, want.source = c.onNode(m.Source), c.onNode(m.Source)
+				want.id, want.source, want.mustExist = c.onNode(m.Source), c.onNode(m.Source), c.mustExist(s, m)
 				if c.isInProject(m.Source) && !m.ReadOnly {
 					c.noteSource(want.source, at,
 						"it stays a directory of the node, without snapshots, moves and failover. For those, give its "+
@@ -115,6 +116,20 @@ func (c *converter) findVolumes() {
 		}
 	}
 	c.nameVolumes()
+}
+
+// mustExist reports whether a node must not create a bound directory. One that has files here would lack them there.
+func (c *converter) mustExist(s *service, m types.ServiceVolumeConfig) bool {
+	for _, had := range c.Existing[s.name].Volumes {
+		if had.Source == c.onNode(m.Source) {
+			return had.MustExist
+		}
+	}
+
+	files, _ := os.ReadDir(c.absolute(m.Source)) // it may be only on the node
+	isRefused := m.Bind != nil && !bool(m.Bind.CreateHostPath)
+	hasFiles := len(files) > 0 && c.isInProject(m.Source)
+	return isRefused || hasFiles
 }
 
 // isRootOfNode reports whether a mount has all files of the node, which no volume may.

@@ -19,13 +19,16 @@ const ignored = `# instar does not deploy these files. The patterns are those of
 
 var specialInPatterns = regexp.MustCompile(`[*?\[\]\\]|^[!#]`)
 
-// WriteIgnore gives a folder that is deployed an .instarignore, unless it has one. It returns no path for other
-// programs.
+// WriteIgnore gives a folder that is deployed an .instarignore, and one that is built a .dockerignore, unless it has
+// one. It returns no path for other programs.
 func WriteIgnore(p Program, o Options) (path string, isNew bool, err error) {
-	if info, err := os.Stat(p.Path); err != nil || !info.IsDir() || p.Driver == "docker" {
+	if info, err := os.Stat(p.Path); err != nil || !info.IsDir() {
 		return "", false, err
 	}
 	path = filepath.Join(p.Path, ".instarignore")
+	if p.Driver == "docker" {
+		path = filepath.Join(p.Path, ".dockerignore")
+	}
 	if _, err := os.Lstat(path); err == nil {
 		return path, false, nil
 	}

@@ -30,7 +30,7 @@ type Program struct {
 }
 
 // detectors run in this order. Each returns nil if the folder has no program of its kind.
-var detectors = []func(dir string) (*Program, error){django, node, python, binary, dockerfile}
+var detectors = []func(dir string) (*Program, error){dockerfile, django, node, python, binary}
 
 // Detect finds the programs of a folder, the preferred one first. If path is a binary, it returns only that.
 func Detect(path string) ([]Program, error) {

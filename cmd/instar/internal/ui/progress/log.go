@@ -73,7 +73,7 @@ func (l *log) longWait(v *core.RolloutView, now time.Time) string {
 		text = "its analysis: " + text
 	case strings.Contains(text, "instar rollout approve"): // also in a canary step
 	case strings.HasPrefix(text, "task "), strings.HasPrefix(text, "its turn"), strings.HasPrefix(text, "its ensemble"):
-	case isCreating && len(v.Progress.Troubles) > 0 && v.Rollout.Failure == nil:
+	case (isCreating || v.Rollout.Phase == core.RolloutVerifying) && len(v.Progress.Troubles) > 0 && v.Rollout.Failure == nil:
 		t := v.Progress.Troubles[0]
 		text = t.Instance + " on " + t.Node + ": " + t.Message
 	case v.Rollout.Phase >= core.RolloutBaking || v.Rollout.Phase == core.RolloutCanary ||

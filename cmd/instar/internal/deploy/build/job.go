@@ -1,0 +1,228 @@
+package build
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/spec"
+)
+
+const (
+	// endLines is how many lines of a failed build its error has.
+	endLines = 15
+	// stopPatience is how long an interrupted build may clear up.
+	stopPatience = 5 * time.Second
+	// shortestSecret is the length from which a part of a secret is masked.
+	shortestSecret = 4
+)
+
+// Extras are the settings of a compose file that a build block does not have.
+type Extras struct {
+	Flags  []string          // of docker build
+	Values map[string]string // of the variables of secrets; the others come from the environment
+	// Varies: a flag lets the image change although the context has not.
+	Varies bool
+}
+
+// Job is the build of one image.
+type Job struct {
+	core.Build
+	Extras
+	Tag          string
+	Architecture string // empty: that of the engine
+}
+
+// Failure is a build that has failed, with its last lines.
+type Failure struct {
+	error
+	End []string
+}
+
+// dockerfile returns the path of the Dockerfile; empty: this machine has none to read.
+func (j *Job) dockerfile() string {
+	switch {
+	case j.Inline != "" || spec.IsRemoteContext(j.Context):
+		return ""
+	case filepath.IsAbs(j.Dockerfile):
+		return j.Dockerfile
+	case j.Dockerfile != "":
+		return filepath.Join(j.Context, j.Dockerfile)
+	}
+
+	for _, name := range []string{"Dockerfile", "dockerfile", "Containerfile"} {
+		if _, err := os.Stat(filepath.Join(j.Context, name)); err == nil {
+			return filepath.Join(j.Context, name)
+		}
+	}
+	return filepath.Join(j.Context, "Dockerfile")
+}
+
+// CheckFiles returns an error if this machine lacks the context or the Dockerfile.
+func (j *Job) CheckFiles() error {
+	if spec.IsRemoteContext(j.Context) {
+		return nil
+	}
+	for _, path := range []string{j.Context, cmp.Or(j.dockerfile(), j.Context)} {
+		if _, err := os.Stat(path); err != nil {
+			return fmt.Errorf("%s: %w", path, errors.Unwrap(err))
+		}
+	}
+	return nil
+}
+
+// Uses reports whether the build may begin with, or copy from, the image with a tag.
+func (j *Job) Uses(tag string) bool {
+	text, _ := os.ReadFile(j.dockerfile()) // the build reports that
+	name := regexp.QuoteMeta(strings.TrimSuffix(tag, ":latest")) + `(:latest)?`
+
+	inFile := regexp.MustCompile(`(?im)(^\s*FROM\s+(--\S+\s+)*|\bfrom=|^\s*ARG\s+\w+="?)` + name + `([\s,"]|$)`)
+	asValue := regexp.MustCompile(`(^|docker-image://)` + name + `$`)
+	return inFile.MatchString(string(text)+j.Inline) ||
+		slices.ContainsFunc(slices.AppendSeq(slices.Clone(j.Flags), maps.Values(j.Args)), asValue.MatchString)
+}
+
+// Build builds an image, and gives it its tag. say gets each line of the progress.
+func (e *Engine) Build(ctx context.Context, j *Job, say func(string)) error {
+	secrets, err := j.readSecrets()
+	if err != nil {
+		return err
+	}
+
+	cmd := exec.CommandContext(ctx, e.program, slices.Concat([]string{"build"}, e.flags, secrets.flags, e.args(j))...)
+	cmd.Env, cmd.Stdin = slices.Concat(e.env, secrets.env), strings.NewReader(j.Inline)
+	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, stopPatience
+
+	output, writer := io.Pipe()
+	cmd.Stdout, cmd.Stderr = writer, writer
+	result := make(chan error, 1)
+	go func() {
+		result <- cmd.Run()
+		_ = writer.Close() // it never fails
+	}()
+
+	end := passLines(output, secrets.mask, say)
+	if err := <-result; err != nil {
+		return &Failure{fmt.Errorf("%s build: %w", e.program, err), end}
+	}
+	return checkArchitecture(ctx, j)
+}
+
+func (e *Engine) args(j *Job) []string {
+	args := append(slices.Clone(j.Flags), "--tag", j.Tag)
+	if file := cmp.Or(j.dockerfile(), j.Dockerfile); file != "" {
+		args = append(args, "--file", file)
+	} else if j.Inline != "" {
+		args = append(args, "--file", "-")
+	}
+	if j.Target != "" {
+		args = append(args, "--target", j.Target)
+	}
+
+	// With this flag, Podman pulls a base image although it has one.
+	if e.IsForeign(j) || os.Getenv("DOCKER_DEFAULT_PLATFORM") != "" {
+		args = append(args, "--platform", "linux/"+cmp.Or(j.Architecture, e.Architecture))
+	}
+	for _, name := range slices.Sorted(maps.Keys(j.Args)) {
+		args = append(args, "--build-arg", name+"="+j.Args[name])
+	}
+	return append(args, "--", j.Context)
+}
+
+// IsForeign reports whether a job is for another processor than that of the engine.
+func (e *Engine) IsForeign(j *Job) bool {
+	return j.Architecture != "" && j.Architecture != e.Architecture
+}
+
+// passLines passes output on until its end, and returns its last lines.
+func passLines(output io.Reader, mask *strings.Replacer, say func(string)) (end []string) {
+	for reader := bufio.NewReader(output); ; {
+		line, err := reader.ReadString('\n')
+		line = strings.TrimRight(mask.Replace(line), "\r\n ")
+		if line != "" {
+			say(line)
+			end = append(end[max(0, len(end)+1-endLines):], line)
+		}
+		if err != nil {
+			return end
+		}
+	}
+}
+
+// checkArchitecture finds a builder that has ignored the platform, or a base image for another one.
+func checkArchitecture(ctx context.Context, j *Job) error {
+	got, err := ask(ctx, "image", "inspect", "--format", "{{.Architecture}}", "--", j.Tag)
+	if err == nil && j.Architecture != "" && got != j.Architecture {
+		return fmt.Errorf("the image is for %s, and the nodes are %s", got, j.Architecture)
+	}
+	return err
+}
+
+// givenSecrets has what passes the secrets of a job to the engine, and what keeps them out of its output.
+type givenSecrets struct {
+	flags, env []string
+	mask       *strings.Replacer
+}
+
+func (j *Job) readSecrets() (given givenSecrets, _ error) {
+	var lines []string
+	for i, secret := range j.Secrets {
+		value, source, err := j.readSecret(secret)
+		if err != nil {
+			return given, fmt.Errorf("secret %s: %w", secret.ID, err)
+		}
+
+		// Its own name could be one that changes what the engine's program does.
+		if source == "" {
+			name := fmt.Sprint("INSTAR_BUILD_SECRET_", i)
+			source, given.env = "env="+name, append(given.env, name+"="+value)
+		}
+		given.flags = append(given.flags, "--secret", "id="+secret.ID+","+source)
+		lines = append(lines, strings.Split(value, "\n")...)
+	}
+
+	var pairs []string
+	slices.SortFunc(lines, func(a, b string) int { return len(b) - len(a) })
+	for _, line := range lines {
+		if line = strings.TrimSpace(line); len(line) >= shortestSecret {
+			pairs = append(pairs, line, "***")
+		}
+	}
+	given.mask = strings.NewReplacer(pairs...)
+	return given, nil
+}
+
+// readSecret returns a value, and for a file also the field of --secret that names it.
+func (j *Job) readSecret(secret core.BuildSecret) (value, field string, _ error) {
+	if secret.File == "" {
+		value = cmp.Or(j.Values[secret.Env], os.Getenv(secret.Env))
+		if value == "" {
+			return "", "", fmt.Errorf("the variable %s has no value", secret.Env)
+		}
+		return value, "", nil
+	}
+
+	file := secret.File
+	if rest, isInHome := strings.CutPrefix(file, "~/"); isInHome {
+		file = filepath.Join(os.Getenv("HOME"), rest)
+	}
+	data, err := os.ReadFile(file)
+
+	field = "src=" + file
+	if strings.ContainsAny(file, `,"`) { // the flag is a line of CSV
+		field = `"` + strings.ReplaceAll(field, `"`, `""`) + `"`
+	}
+	return string(data), field, err
+}

@@ -1,0 +1,51 @@
+package core
+
+import "regexp"
+
+// Build says how the client builds the image that Artifact.Source names. It is never sent.
+type Build struct {
+	Context    string // a directory, or a URL that the engine fetches
+	Dockerfile string // relative to Context; empty: the default
+	Inline     string // the text of a Dockerfile, instead of a file
+	Target     string
+	Args       map[string]string
+	Secrets    []BuildSecret
+}
+
+// BuildSecret is what `RUN --mount=type=secret,id=ID` reads. It has a File or an Env.
+type BuildSecret struct {
+	ID   string
+	File string
+	Env  string // the name of a variable of the client
+}
+
+// Built is what a client has built an image from, as that client says.
+type Built struct {
+	Commit      string `json:"commit,omitempty"`      // of Git; empty: the context is in no repository
+	Uncommitted bool   `json:"uncommitted,omitempty"` // the context had changes that the commit lacks
+	// Inputs is a digest of the files and the settings of the build, without its secrets; empty: unknown.
+	Inputs Digest `json:"inputs,omitempty"`
+}
+
+var (
+	commitRE = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})?$`)
+	inputsRE = regexp.MustCompile(`^(sha256:[0-9a-f]{64})?$`)
+)
+
+// IsValid reports whether the commit and the digest are hashes.
+func (b *Built) IsValid() bool {
+	return commitRE.MatchString(b.Commit) && inputsRE.MatchString(string(b.Inputs))
+}
+
+// Text describes the source: "commit 4f2a91c with uncommitted changes".
+func (b *Built) Text() string {
+	if b.Commit == "" {
+		return "files without a known Git commit"
+	}
+
+	text := "commit " + b.Commit[:min(len(b.Commit), 7)]
+	if b.Uncommitted {
+		text += " with uncommitted changes"
+	}
+	return text
+}
