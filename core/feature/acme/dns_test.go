@@ -114,7 +114,7 @@ func TestRecordsAtCloudflare(t *testing.T) {
 		other := cloudflareRecord{ID: "other", Type: "TXT", Name: c.want, Content: `"of the wildcard"`}
 		api := &standIn{records: map[string]cloudflareRecord{"other": other}}
 
-		var owner controller
+		owner := controller{Feature: &Feature{}}
 		owner.log = hclog.NewNullLogger()
 		owner.Authority.DNS = []DNS{{Method: methodCloudflare, Zones: []string{"example.com", "customer.org"}, KeyFile: file}}
 		solver := owner.newDNSSolver(owner.Authority.findDNS(c.host))

@@ -86,7 +86,7 @@ func TestImageAddsPortsAndVolumes(t *testing.T) {
 	web := specs["shop-web"]
 	got := fmt.Sprintln(len(web.Ports), web.Routes[0].Name, web.Health[0].Type, web.Single, len(web.Volumes),
 		web.Volumes[0].Path, len(specs["shop-many"].Volumes), specs["shop-many"].Rollout.KeepPrevious)
-	if want := "2 shop-web http true 1 /data 0 0s\n"; got != want {
+	if want := "2 shop-web command true 1 /data 0 0s\n"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
@@ -94,7 +94,7 @@ func TestImageAddsPortsAndVolumes(t *testing.T) {
 func TestNotesFitAScreen(t *testing.T) {
 	text := "services:\n"
 	for i := range 44 {
-		text += fmt.Sprintf("  s%d: {image: a, tty: true, pull_policy: always, dns: 10.0.0.1, volumes: ['./d%[1]d:/d']}\n", i)
+		text += fmt.Sprintf("  s%d: {image: a, tty: true, attach: true, dns: 10.0.0.1, volumes: ['./d%[1]d:/d']}\n", i)
 	}
 	r, err := importFiles(t, text+"  last: {image: a, env_file: missing.env}\n", Options{})
 	if err != nil {

@@ -71,7 +71,7 @@ func TestDeclarations(t *testing.T) {
 			map[string]string{"shop": "\x7fELF", "package.json": `{"devDependencies":{}}`}, "process", `["./shop"]`, "shop",
 		},
 		"dockerfile": {
-			map[string]string{"Dockerfile": "FROM a\nEXPOSE 1\nFROM b\nexpose 8080/tcp\n"}, "docker", "", "my-shop:1",
+			map[string]string{"Dockerfile": "FROM a\nEXPOSE 1\nFROM b\nexpose 8080/tcp\n"}, "docker", "", "instar-my-shop",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
