@@ -53,12 +53,21 @@ func (s *step) freeData(selects func(volume string) bool, why string) bool {
 	case len(users) == 0:
 		s.guardData(s.service)
 		return true
-	case state.AnyShares(users), state.IsBeingFilled(s.tx, s.service), isRollingBack(s.tx, s.service):
+	case state.AnyShares(users), state.IsBeingFilled(s.tx, s.service), isRollingBack(s.tx, s.service),
+		s.waitsForSource(users):
 		s.stopUsers(users, why)
 	case exists && !svc.Deleting && deploy.CurrentRollout(s.tx, s.service) == "": // else they end without a request
 		s.replaceUsers(users, why)
 	}
 	return false
+}
+
+// waitsForSource reports whether a user cannot get a successor, because a restore replaces one of its sources.
+func (s *step) waitsForSource(users []state.DataUser) bool {
+	return slices.ContainsFunc(users, func(user state.DataUser) bool {
+		revision, _ := state.Revisions.Get(s.tx, core.RevisionID(user.Service, user.Revision))
+		return state.ReplacedSource(s.tx, user.Service, revision.Spec.Volumes...) != ""
+	})
 }
 
 // replaceUsers lets the planner prepare the successors of instances.
