@@ -77,7 +77,14 @@ func (s *site) newLaptop(start engineStarter) *laptop {
 	dockertest.Need(s.T, err)
 	s.Cleanup(func() { harness.FailOn(s.T, engine.Stop()) })
 	harness.LoadImage(s.T, engine, "base:1", []dockertest.File{{Path: "bin/test", Link: "busybox"}})
-	return &laptop{site: s, engine: engine, env: []string{"DOCKER_HOST=" + engine.Endpoint, "DOCKER_CONFIG=" + s.TempDir()}}
+	env := []string{"DOCKER_HOST=" + engine.Endpoint, "DOCKER_CONFIG=" + s.TempDir()}
+	return &laptop{site: s, engine: engine, env: env}
+}
+
+// withBuildKit uses Debian's client, which needs no plugin for that.
+func (l *laptop) withBuildKit() *laptop {
+	l.env = append(l.env, "PATH=/usr/bin:"+os.Getenv("PATH"))
+	return l
 }
 
 // run is site.instar on the laptop.
@@ -119,7 +126,7 @@ func TestProjectIsBuiltAndReleased(t *testing.T) {
 		s.shell("docker -H " + other.Endpoint + " load -i ../postgres.tar")
 	}
 	s.writeBuiltProject()
-	l, commit := s.newLaptop(dockertest.Start), s.shell("git rev-parse HEAD")[:7]
+	l, commit := s.newLaptop(dockertest.Start).withBuildKit(), s.shell("git rev-parse HEAD")[:7]
 
 	s.instar(1, "plan", "shop-api is not built, because docker: ")
 	l.run(0, "apply -yes", "building shop-web from ./web (commit "+commit+")", "shop-api | ")
@@ -155,7 +162,7 @@ func TestProjectIsBuiltAndReleased(t *testing.T) {
 	s.write("web/ignored.log", "no part of the context")
 	l.run(0, "plan", "building shop-web")
 	s.instar(0, "plan", "is unchanged since revision 4")
-	s.newLaptop(dockertest.Start).run(0, "apply -yes", "nothing to change")
+	s.newLaptop(dockertest.Start).withBuildKit().run(0, "apply -yes", "nothing to change")
 	s.wantPage("/", "web 333")
 	customers.Leave(t)
 
@@ -209,7 +216,9 @@ func TestDockerfileBecomesAService(t *testing.T) {
 	s.wantPage("/patched", "yes")
 
 	t.Log("Podman builds, on a machine without docker")
-	path := t.TempDir()
+	path, err := os.MkdirTemp("", "") // Podman refuses a long path
+	harness.FailOn(t, err)
+	t.Cleanup(func() { harness.FailOn(t, os.RemoveAll(path)) })
 	s.shell(fmt.Sprintf(`docker -H %s save 127.0.0.1:1/base:1 >../base.tar; cd %s
 		printf '#!/bin/sh\nPATH=/usr/bin:/usr/sbin exec unshare -n podman --root %[2]s/root --runroot %[2]s/run \
 		--storage-driver vfs --cgroup-manager cgroupfs --events-backend none "$@"' >podman; chmod +x podman

@@ -69,6 +69,7 @@ type Engine struct {
 	program string
 	flags   []string // that each build needs
 	env     []string
+	isOld   bool // Docker builds without BuildKit
 }
 
 // FindEngine returns an error if this machine cannot build.
@@ -100,6 +101,7 @@ func FindEngine(ctx context.Context) (*Engine, error) {
 func (e *Engine) chooseBuilder(ctx context.Context, version string) {
 	choice := os.Getenv("DOCKER_BUILDKIT")
 	if isWanted, err := strconv.ParseBool(choice); err == nil && !isWanted {
+		e.isOld = true
 		return
 	}
 
@@ -110,7 +112,9 @@ func (e *Engine) chooseBuilder(ctx context.Context, version string) {
 	}
 
 	// Another builder would keep the image to itself, and an attestation would give it a new id in each build.
-	if _, err := ask(ctx, "buildx", "version"); err == nil {
-		e.flags, e.env = []string{"--load"}, append(e.env, "BUILDX_NO_DEFAULT_ATTESTATIONS=1")
+	if _, err := ask(ctx, "buildx", "version"); err != nil {
+		e.isOld = true
+		return
 	}
+	e.flags, e.env = []string{"--load"}, append(e.env, "BUILDX_NO_DEFAULT_ATTESTATIONS=1")
 }

@@ -96,6 +96,9 @@ func (j *Job) Uses(tag string) bool {
 
 // Build builds an image, and gives it its tag. say gets each line of the progress.
 func (e *Engine) Build(ctx context.Context, j *Job, say func(string)) error {
+	if e.isOld && len(j.Secrets) > 0 {
+		return errors.New("its secrets need BuildKit: install Docker's plugin buildx, and unset DOCKER_BUILDKIT")
+	}
 	secrets, err := j.readSecrets()
 	if err != nil {
 		return err
