@@ -88,6 +88,7 @@ const (
 	ProblemRequestsFail        ProblemCode = "requests_fail"
 	ProblemRolloutFailed       ProblemCode = "rollout_failed"
 	ProblemRolloutWaits        ProblemCode = "rollout_waits"
+	ProblemRollbackSlow        ProblemCode = "rollback_slow"
 	ProblemMaintenance         ProblemCode = "maintenance"
 	ProblemDrift               ProblemCode = "drift"
 	ProblemMisplaced           ProblemCode = "misplaced"

@@ -25,6 +25,10 @@ type Service struct {
 	Backoff *Backoff `json:"backoff,omitempty"`
 	// Unplaced describes why no node has room for some of the desired instances; nil: all have a node.
 	Unplaced *Unplaced `json:"unplaced,omitempty"`
+	// Unmet describes the instances that its load needs beyond Count, and that have no room. Older members ignore it.
+	Unmet *Unplaced `json:"unmet,omitempty"`
+	// Evicted is set from when the warm revision gives up its room until the next rollout. Older members ignore it.
+	Evicted *Evicted `json:"evicted,omitempty"`
 	// Maintenance: its HTTP routes answer with the maintenance page. Since level 10.
 	Maintenance bool `json:"maintenance,omitempty"`
 	// Dropped: it was in Set.Drops, and no set has declared it since. Since level 11.

@@ -8,3 +8,9 @@ type Unplaced struct {
 	Since     time.Time `json:"since"`
 	Reason    string    `json:"reason"` // the shortage of each target: "wanted 2, room for 0: n1/local: …"
 }
+
+// Evicted is a warm revision that has ended early, because a revision that serves needed its room.
+type Evicted struct {
+	Revision int       `json:"revision"`
+	Until    time.Time `json:"until"` // when it would have ended
+}

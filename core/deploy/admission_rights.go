@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/deploy/rights"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
@@ -136,19 +137,9 @@ func foreignMembers(r state.Reader, caller identity.Caller, service string) []st
 	if caller.Role != core.AccessDeployer {
 		return nil
 	}
-	return slices.DeleteFunc(membersWith(r, service), func(member string) bool {
+	return slices.DeleteFunc(planning.MembersWith(r, service), func(member string) bool {
 		return member == service || mayChangeOrOwns(r, caller, member)
 	})
-}
-
-// membersWith returns the services of the environment that has a service; none: it is in no environment.
-func membersWith(r state.Reader, service string) []string {
-	for _, is := range state.Environments.All(r) {
-		if slices.Contains(is.Services, service) {
-			return slices.Clone(is.Services)
-		}
-	}
-	return nil
 }
 
 // jointRollout returns the rollout of a service that still switches or rolls back together with its environment.
@@ -178,7 +169,7 @@ func mayEndRollout(r state.Reader, caller identity.Caller, service string) error
 // CheckMayPatch refuses to patch a service if one that the caller may not change calls it in their environment,
 // directly or through others. The patch would give that one a new revision.
 func CheckMayPatch(r state.Reader, caller identity.Caller, service string) error {
-	foreign, members := foreignMembers(r, caller, service), membersWith(r, service)
+	foreign, members := foreignMembers(r, caller, service), planning.MembersWith(r, service)
 	for changed := []string{service}; len(foreign) > 0 && len(changed) > 0; changed = changed[1:] {
 		called := changed[0]
 		members = slices.DeleteFunc(members, func(member string) bool { return member == called })

@@ -17,6 +17,8 @@ type sharing struct {
 	r     state.Reader
 	p     *proposal
 	specs map[string]*core.Spec // of the services in the proposal
+
+	sameNames []string // of volumes, with a warning
 }
 
 func newSharing(r state.Reader, p *proposal) *sharing {
@@ -247,7 +249,7 @@ func (c *sharing) checkCommonNode(s *proposed, group []string, home *core.Volume
 	return nil
 }
 
-// warnOfSameNames warns of a new volume with the name of another one in the set. In a compose file they would be one.
+// warnOfSameNames warns once of a new volume with the name of another one in the set. Under Compose they are one.
 func (c *sharing) warnOfSameNames(s *proposed) {
 	isOwn := func(v core.VolumeSpec) bool { return v.Source == "" && v.From == "" }
 	for _, v := range s.spec.Volumes {
@@ -257,10 +259,11 @@ func (c *sharing) warnOfSameNames(s *proposed) {
 		for i := range c.p.services {
 			other := c.p.services[i].name
 			theirs, has := c.specOf(other).Volume(v.Name)
-			if has && isOwn(theirs) && other != s.name && (theirs.Shared || !v.Shared) {
+			isAlike := isOwn(theirs) && (theirs.Shared || !v.Shared) && s.spec.Ensemble == nil
+			if has && isAlike && other != s.name && !slices.Contains(c.sameNames, v.Name) {
 				c.p.warn(s.name, "its volume %q is another directory than that of service %s. If they need the same files, "+
 					"set shared = true there, and from = %q here", v.Name, other, other)
-				break
+				c.sameNames = append(c.sameNames, v.Name)
 			}
 		}
 	}

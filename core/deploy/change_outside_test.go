@@ -79,7 +79,7 @@ func TestPlanAsksTheNodesForData(t *testing.T) {
 		"of another team":     {nodes: second(has), stored: adopted("pg", 0), isLimited: true, plan: "may not use"},
 
 		"source on one node":   {nodes: second(has), isSource: true, plan: "is on node n2", applies: true},
-		"source is missing":    {nodes: second(none), isSource: true, plan: "does not exist on nodes n1 and n2"},
+		"source is missing":    {nodes: second(none), isSource: true, plan: "does not exist on nodes n1", applies: true},
 		"source has a writer":  {nodes: second(written), isSource: true, plan: "container db_1 can write to /srv/pg"},
 		"source after adopted": {nodes: second(has), isSource: true, stored: adopted("db", 0), plan: "outdated data"},
 	} {

@@ -108,7 +108,7 @@ func (e *Engine) UpdateService(
 		switch r := view.Rollout; {
 		case change.Note == "":
 			if s.asked.kind == kindRollback {
-				applied.Warnings = effectsOfRollback(tx, service, change.Goal)
+				applied.Warnings = append(effectsOfRollback(tx, service, change.Goal), change.Warnings...)
 			}
 			applied.Rollouts = planning.NewWriter(e.now()).Advance(tx, view, change)
 		case r != nil && !r.Phase.Done() && r.LeadsTo() == change.Goal: // nothing to do, but the caller can follow it
@@ -154,6 +154,7 @@ func (s *ServiceTx) Rollback(to int) (rollout.Change, error) {
 		planning.AddSpec(s.Tx, s.View, history[i].From)
 	}
 	planning.AddSpec(s.Tx, s.View, to)
+	s.View.LacksRoom = planning.LacksRoom(s.Tx, service)
 	c, err := rollout.Rollback(*s.View, to, history, by.describe("rollback"), s.engine.now())
 	if err != nil {
 		return c, err

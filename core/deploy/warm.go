@@ -57,7 +57,7 @@ func (e *Engine) Retire(ctx context.Context, meta core.Meta, service string) (co
 	}
 	return e.Execute(ctx, meta, func(tx *state.Tx) (applied core.Applied, err error) {
 		w := planning.NewWriter(e.now())
-		for _, name := range withWarmCallers(tx, service) {
+		for _, name := range planning.WithWarmCallers(tx, service) {
 			view, exists := planning.View(tx, name, tx.Seq())
 			if !exists {
 				return applied, ErrNoService(name)
@@ -75,23 +75,6 @@ func (e *Engine) Retire(ctx context.Context, meta core.Meta, service string) (co
 		}
 		return applied, nil
 	})
-}
-
-// withWarmCallers returns a service, and those of its environment whose warm revisions call its warm one, directly or
-// through others. Their calls would keep it running.
-func withWarmCallers(r state.Reader, service string) []string {
-	services, members := []string{service}, membersWith(r, service)
-	for i := 0; i < len(services); i++ {
-		called, _ := state.Services.Get(r, services[i])
-		for _, member := range members {
-			svc, _ := state.Services.Get(r, member)
-			warm, _ := state.Revisions.Get(r, core.RevisionID(member, svc.Previous))
-			if called.Previous != 0 && warm.Spec.Pin(called.Name) == called.Previous && !slices.Contains(services, member) {
-				services = append(services, member)
-			}
-		}
-	}
-	return services
 }
 
 func checkRetirable(r state.Reader, caller identity.Caller, service string) error {

@@ -59,54 +59,54 @@ func TestDecisionsExplainThemselves(t *testing.T) {
 	}{
 		{
 			input(stabilization, now, 6, after(600, 731)...), 6, core.BoundWindow,
-			"6 instances: 731 requests/s ÷ 120 = 6.1 → 7, held at 6 until 14:03:05 by the scale-out window; would " +
+			"6 instances: 731 requests/s ÷ 120 = 6.1, which needs 7, held at 6 until 14:03:05 by the scale-out window; would " +
 				"scale out above 121/s, in below 100/s each",
 		},
 		{
 			input(requests, now, 6, steadily(731)...), 6, core.BoundTolerance,
-			"6 instances: 731 requests/s ÷ 120 = 6.1 → 7, within 10% of the target; would scale out above 132/s, in " +
+			"6 instances: 731 requests/s ÷ 120 = 6.1, which needs 7, but stays at 6 within 10% of the target; would scale out above 132/s, in " +
 				"below 100/s each",
 		},
 		{
 			input(requests, now, 6, after(600, 1300)...), 11, "",
-			"6 instances: 1300 requests/s ÷ 120 = 10.8 → 11; would scale in below 100/s each",
+			"6 instances: 1300 requests/s ÷ 120 = 10.8, which needs 11; would scale in below 100/s each",
 		},
 		{
 			input(requests, now, 2, after(600, 1300)...), 6, core.BoundPace,
-			"2 instances: 1300 requests/s ÷ 120 = 10.8 → 11, held at 6 until 14:00:15 by the scale-out pace; would " +
+			"2 instances: 1300 requests/s ÷ 120 = 10.8, which needs 11, held at 6 until 14:00:15 by the scale-out pace; would " +
 				"scale in below 60/s each",
 		},
 		{
 			input(requests, now, 6, steadily(100)...), 1, "",
-			"6 instances: 100 requests/s ÷ 120 = 0.83 → 1; would scale out above 132/s each",
+			"6 instances: 100 requests/s ÷ 120 = 0.83, which needs 1; would scale out above 132/s each",
 		},
 		{
 			input(requests, now, 6, after(500, 100)...), 5, core.BoundWindow,
-			"6 instances: 100 requests/s ÷ 120 = 0.83 → 1, held at 5 until 14:04:45 by the scale-in window; would " +
+			"6 instances: 100 requests/s ÷ 120 = 0.83, which needs 1, held at 5 until 14:04:45 by the scale-in window; would " +
 				"scale out above 132/s each",
 		},
 		{input(requests, now, 6, after(100, nan)...), 6, "", "6 instances: the load is not known"},
 		{
 			input(change(func(s *core.ScaleSpec) { s.Max = 8 }), now, 6, steadily(1300)...), 8, core.BoundMax,
-			"6 instances: 1300 requests/s ÷ 120 = 10.8 → 11, at most 8; would scale in below 100/s each",
+			"6 instances: 1300 requests/s ÷ 120 = 10.8, which needs 11, but max is 8; would scale in below 100/s each",
 		},
 		{
 			input(change(func(s *core.ScaleSpec) { s.Min = 4 }), now, 6, steadily(100)...), 4, core.BoundMin,
-			"6 instances: 100 requests/s ÷ 120 = 0.83 → 1, at least 4; would scale out above 132/s each",
+			"6 instances: 100 requests/s ÷ 120 = 0.83, which needs 1, but min is 4; would scale out above 132/s each",
 		},
 		{
 			input(hpaSpec(target(core.MeasureCPU, .7)), now, 6, steadily(5.4)...), 8, "",
-			"6 instances: 540% cpu ÷ 70% = 7.7 → 8; would scale in below 58.3% each",
+			"6 instances: 540% cpu ÷ 70% = 7.7, which needs 8; would scale in below 58.3% each",
 		},
 		{
 			input(hpaSpec(target(core.MeasureLatency, .25)), now, 4, steadily(4*.5)...), 8, "",
-			"4 instances: 500ms for 99 of 100 requests, 4 × 500ms ÷ 250ms = 8 → 8; would scale in below 187.5ms each",
+			"4 instances: 500ms for 99 of 100 requests, 4 × 500ms ÷ 250ms = 8, which needs 8; would scale in below 187.5ms each",
 		},
 		{
 			input(hpaSpec(core.ScaleTarget{
 				Name: "queue", Measured: core.Measured{Measure: core.MeasureQuery, Query: "sum(q)"}, Value: 50,
 			}), now, 4, steadily(340)...), 7, "",
-			"4 instances: queue 340 ÷ 50 = 6.8 → 7; would scale in below 37.5 each",
+			"4 instances: queue 340 ÷ 50 = 6.8, which needs 7; would scale in below 37.5 each",
 		},
 	} {
 		d := Decide(c.in)
@@ -140,7 +140,7 @@ func TestWhatHoldsADecision(t *testing.T) {
 		{
 			"room", input(spec, now, 6, steadily(900)...),
 			func(in *Input) { in.Room = &core.ScaleRoom{Instances: 1, Lacks: "cpu on n2, n3"} }, 7, core.BoundRoom,
-			"→ 9, room for 7 (cpu on n2, n3)",
+			"needs 9, but has room for 7 (cpu on n2, n3)",
 		},
 		{
 			"no room", input(spec, now, 6, steadily(900)...), func(in *Input) { in.Room = &core.ScaleRoom{} }, 6,
@@ -157,10 +157,10 @@ func TestWhatHoldsADecision(t *testing.T) {
 		}, 9, "", ""},
 		{"min holds in a pause", input(spec, now, 6, steadily(600)...), func(in *Input) {
 			in.Scaling.Override, in.Scaling.Spec.Min = &core.ScaleOverride{Until: now.Add(time.Hour), By: "ann"}, 8
-		}, 8, core.BoundMin, "at least 8"},
+		}, 8, core.BoundMin, "min is 8"},
 		{
 			"max holds in a rollout", input(spec, now, 6, steadily(600)...),
-			func(in *Input) { in.Rollout, in.Scaling.Spec.Max = "web/7", 4 }, 4, core.BoundMax, "at most 4",
+			func(in *Input) { in.Rollout, in.Scaling.Spec.Max = "web/7", 4 }, 4, core.BoundMax, "max is 4",
 		},
 		{
 			"a service without load needs no instance", input(spec, now, 6, steadily(0)...),

@@ -3,6 +3,7 @@ package scale
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -11,8 +12,8 @@ import (
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
-// describe describes a decision in a sentence: "6 instances: 731 requests/s ÷ 120 = 6.1 → 7, held at 6 until 14:03:20
-// by the scale-out window; would scale out above 132/s each".
+// describe describes a decision in a sentence: "6 instances: 731 requests/s ÷ 120 = 6.1, which needs 7, held at 6 until
+// 14:03:20 by the scale-out window; would scale out above 132/s each".
 func describe(d *core.ScaleDecision) string {
 	var out strings.Builder
 	fmt.Fprintf(&out, "%s: ", english.Count(d.From, "instance"))
@@ -27,14 +28,14 @@ func describe(d *core.ScaleDecision) string {
 		if d.Readings[i].Busy {
 			out.WriteString(" and open connections")
 		}
-		fmt.Fprintf(&out, " → %d", d.Wanted)
+		fmt.Fprintf(&out, ", which needs %d", d.Wanted)
 	case len(d.Readings) == 0:
 		fmt.Fprintf(&out, "%d wanted", d.Wanted)
 	default:
 		out.WriteString("the load is not known")
 	}
-	for j := range d.Limits {
-		if said := describeLimit(d, &d.Limits[j]); said != "" {
+	for _, l := range effectiveLimits(d) {
+		if said := describeLimit(d, &l); said != "" {
 			out.WriteString(", " + said)
 		}
 	}
@@ -45,6 +46,24 @@ func describe(d *core.ScaleDecision) string {
 		out.WriteString(describeTurningPoints(d, i))
 	}
 	return out.String()
+}
+
+// effectiveLimits leaves out a window or a pace after whose end the count would not change, because of min or max.
+func effectiveLimits(d *core.ScaleDecision) (limits []core.ScaleLimit) {
+	bounds := BoundsAt(&d.Basis.Spec, d.At)
+	for _, l := range d.Limits {
+		isDelay := l.By == core.BoundWindow || l.By == core.BoundPace
+		switch {
+		case isDelay && d.Wanted > d.From && l.To >= bounds.Max:
+			l = core.ScaleLimit{By: core.BoundMax, To: bounds.Max, Note: scheduleNote(bounds.MaxBy)}
+		case isDelay && d.Wanted < d.From && l.To <= bounds.Min:
+			l = core.ScaleLimit{By: core.BoundMin, To: bounds.Min, Note: scheduleNote(bounds.MinBy)}
+		}
+		if !slices.ContainsFunc(limits, func(said core.ScaleLimit) bool { return said.By == l.By }) {
+			limits = append(limits, l)
+		}
+	}
+	return limits
 }
 
 // findDecisive returns the index of the reading with the greatest count; negative if none is known.
@@ -78,7 +97,8 @@ func describeReading(spec *core.ScaleSpec, i int, r *core.ScaleReading, count in
 	total := r.Load + r.StartingLoad
 	if i >= len(spec.Targets) {
 		s := &spec.Steps[i-len(spec.Targets)]
-		each, side, sign := formatQuantity(m, r.Load/float64(max(r.Instances, 1)), name)+" each", "over", "+"
+		each := nameQuantity(m, formatValue(m, r.Load/float64(max(r.Instances, 1))), name) + " each"
+		side, sign := "over", "+"
 		if s.Below != nil {
 			side, sign = "under", "−"
 		}
@@ -90,10 +110,42 @@ func describeReading(spec *core.ScaleSpec, i int, r *core.ScaleReading, count in
 	if m.Measure == core.MeasureLatency {
 		each := r.Load / float64(max(r.Instances, 1))
 		return fmt.Sprintf("%s for 99 of 100 requests, %d × %s ÷ %s = %s",
-			formatValue(m, each), r.Instances, formatValue(m, each), formatValue(m, r.Value), formatNumber(r.Load/r.Value))
+			formatValue(m, each), r.Instances, formatValue(m, each), formatValue(m, r.Value), formatQuotient(r.Load, r.Value))
 	}
-	return fmt.Sprintf("%s ÷ %s = %s",
-		formatQuantity(m, total, name), formatValue(m, r.Value), formatNumber(total/r.Value))
+
+	unit := 1.0
+	if percentSign(m) != "" {
+		unit = 100
+	}
+	load, printed := formatDecisive(total*unit, r.Value*unit)
+	return fmt.Sprintf("%s ÷ %s = %s", nameQuantity(m, load+percentSign(m), name), formatValue(m, r.Value),
+		formatQuotient(printed, r.Value*unit))
+}
+
+// formatDecisive formats a load with as many digits as it takes to need the same count for a target. It also returns
+// the number that it has printed.
+func formatDecisive(load, target float64) (text string, printed float64) {
+	const mostDecimals = 9
+	text = formatNumber(load)
+	for decimals := 1; ; decimals++ {
+		printed, _ = strconv.ParseFloat(text, 64) // it is a number
+		if ceilDiv(printed, target) == ceilDiv(load, target) || decimals > mostDecimals {
+			return text, printed
+		}
+		text = strconv.FormatFloat(load, 'f', decimals, 64)
+	}
+}
+
+func formatQuotient(load, target float64) string {
+	text, _ := formatDecisive(load/target, 1)
+	return text
+}
+
+func percentSign(m *core.Measured) string {
+	if m.Measure == core.MeasureCPU || m.Measure == core.MeasureMemory {
+		return "%"
+	}
+	return ""
 }
 
 func applies(r *Reading, s *core.ScaleStep, count int) bool {
@@ -112,21 +164,21 @@ func formatValue(m *core.Measured, v float64) string {
 	return formatNumber(v)
 }
 
-// formatQuantity formats a value with the name of its measure.
-func formatQuantity(m *core.Measured, v float64, name string) string {
+// nameQuantity adds the name of its measure to a formatted value.
+func nameQuantity(m *core.Measured, value, name string) string {
 	switch m.Measure {
 	case core.MeasureCPU:
-		return formatValue(m, v) + " cpu"
+		return value + " cpu"
 	case core.MeasureMemory:
-		return formatValue(m, v) + " memory"
+		return value + " memory"
 	case core.MeasureRequests:
-		return formatValue(m, v) + " requests/s"
+		return value + " requests/s"
 	case core.MeasureInFlight:
-		return formatValue(m, v) + " requests in flight"
+		return value + " requests in flight"
 	case core.MeasureLatency:
-		return formatValue(m, v)
+		return value
 	}
-	return name + " " + formatValue(m, v)
+	return name + " " + value
 }
 
 // formatNumber formats a number with two or three significant digits.
@@ -155,7 +207,7 @@ func describeLimit(d *core.ScaleDecision, l *core.ScaleLimit) string {
 	}
 	switch l.By {
 	case core.BoundTolerance:
-		return fmt.Sprintf("within %s%% of the target", formatNumber(d.Basis.Spec.Tolerance*100))
+		return fmt.Sprintf("but stays at %d within %s%% of the target", l.To, formatNumber(d.Basis.Spec.Tolerance*100))
 	case core.BoundMissing:
 		return fmt.Sprintf("held at %d: not all is known%s", l.To, why)
 	case core.BoundWindow:
@@ -163,7 +215,7 @@ func describeLimit(d *core.ScaleDecision, l *core.ScaleLimit) string {
 	case core.BoundPace:
 		return fmt.Sprintf("held at %d%s by the %s pace", l.To, until, direction)
 	case core.BoundRoom:
-		return fmt.Sprintf("room for %d%s", l.To, why)
+		return fmt.Sprintf("but has room for %d%s", l.To, why)
 	case core.BoundRollout:
 		return fmt.Sprintf("held at %d while rollout %s is under way", l.To, l.Note)
 	case core.BoundOverride:
@@ -171,9 +223,9 @@ func describeLimit(d *core.ScaleDecision, l *core.ScaleLimit) string {
 	case core.BoundWaiting:
 		return fmt.Sprintf("%d is made at once", l.To)
 	case core.BoundMin:
-		return fmt.Sprintf("at least %d%s", l.To, why)
+		return fmt.Sprintf("but min is %d%s", l.To, why)
 	case core.BoundMax:
-		return fmt.Sprintf("at most %d%s", l.To, why)
+		return fmt.Sprintf("but max is %d%s", l.To, why)
 	}
 	return ""
 }

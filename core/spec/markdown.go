@@ -124,6 +124,7 @@ func appendServicePlan(lines []string, p *core.ServicePlan) []string {
 func appendDiff(lines []string, title string, diff []core.Diff) []string {
 	lines = append(lines, "@@ "+title+" @@")
 	for _, d := range diff {
+		d = Readable(d)
 		if d.Old != "" {
 			lines = append(lines, "- "+d.Path+" = "+d.Old)
 		}

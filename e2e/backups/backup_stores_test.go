@@ -44,7 +44,7 @@ func TestBackupOfOneNode(t *testing.T) {
 		wantTree(b, saved)
 		b.InVolume("echo new >>log")
 		b.Restart()
-		b.MustContain(b.Must(all...), "no volume to restore")
+		b.MustContain(b.Must(all...), "is restored already")
 		b.FailsSaying([]string{"backup", "create"}, "instar backup resume")
 		b.Must("backup", "resume")
 		b.Must("backup", "create")

@@ -4,7 +4,11 @@ package guides
 import (
 	"testing"
 
+	"github.com/instarhq/instar/core/platform/scanner/scannertest"
 	"github.com/instarhq/instar/e2e/harness"
 )
 
-func TestMain(m *testing.M) { harness.Main(m) }
+func TestMain(m *testing.M) {
+	scannertest.Run()
+	harness.Main(m)
+}

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"io"
 	"net/http"
 	"net/url"
@@ -20,6 +21,7 @@ type Records struct {
 	Verb         string // a verb, or its beginning up to a dot
 	Object       string // "kind/id" or "kind"
 	Since, Until time.Time
+	Without      string // beginnings of principals whose records are left out, with commas between them
 }
 
 // Records lists records, newest first. Next of the page is the Before of the following one.
@@ -31,7 +33,8 @@ func (c *Client) Records(ctx context.Context, f Records) (core.Page[core.Record]
 	if f.Before > 0 {
 		q.Set("before", strconv.FormatUint(f.Before, 10))
 	}
-	for key, value := range map[string]string{"principal": f.Principal, "verb": f.Verb, "object": f.Object} {
+	texts := map[string]string{"principal": f.Principal, "verb": f.Verb, "object": f.Object, "without": f.Without}
+	for key, value := range texts {
 		if value != "" {
 			q.Set(key, value)
 		}
@@ -42,6 +45,22 @@ func (c *Client) Records(ctx context.Context, f Records) (core.Page[core.Record]
 		}
 	}
 	return get[core.Page[core.Record]](ctx, c, "/v1/audit/records", q)
+}
+
+// StoredObject returns the JSON of an object as of a record; nil: it did not exist then.
+func (c *Client) StoredObject(ctx context.Context, kind core.Kind, id string, at uint64) (json.RawMessage, error) {
+	type object struct {
+		ID     string          `json:"id"`
+		Object json.RawMessage `json:"object"`
+	}
+
+	// Of all ids with a prefix, that itself is the first.
+	q := url.Values{"kind": {string(kind)}, "prefix": {id}, "at": {strconv.FormatUint(at, 10)}, "limit": {"1"}}
+	page, err := get[core.Page[object]](ctx, c, "/v1/objects", q)
+	if err != nil || len(page.Items) == 0 || page.Items[0].ID != id {
+		return nil, err
+	}
+	return page.Items[0].Object, nil
 }
 
 // Record is one record with its bytes.

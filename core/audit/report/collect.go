@@ -23,6 +23,7 @@ type collector struct {
 	samples      map[string]*sample
 	lasting      map[string]*periodRow // by topic and id
 	over         map[string]bool       // rollouts that have ended
+	retention    map[string]string     // see rulesOf
 	exposed      exposure
 	err          error
 
@@ -75,7 +76,7 @@ var readers = map[core.Kind]func(entry){
 	core.KindTriage: entry.addTriage, core.KindMachine: entry.readMachine, core.KindPatch: entry.addDerived,
 	core.KindSchedule: entry.addSnapshots, core.KindDrill: entry.addDrill, core.KindLineage: entry.addRestore,
 	core.KindRecovery: entry.addRecovery, core.KindBackupJob: entry.addBackupJob,
-	core.KindNodeSettings: entry.addSettings,
+	core.KindNodeSettings: entry.addSettings, core.KindBackupRepository: entry.addRetention,
 }
 
 // add reads the next record.

@@ -12,15 +12,18 @@ const Format = 1
 
 // Edition must be increased whenever the same records would result in another report: other rows, controls or texts.
 // For a report of another edition, Verify checks only the signature, the checkpoint and the proofs of the records.
-const Edition = 5
+const Edition = 6
+
+// editionWithoutRetention has no rows for changes of the schedules of backups. Nothing else differs from Edition.
+const editionWithoutRetention = 5
 
 // editionWithoutRejoins has one row for all members that had the same name, and no table of settings.
-// Nothing else differs from Edition.
+// Nothing else differs from editionWithoutRetention.
 const editionWithoutRejoins = 4
 
 // isComputable reports whether this version can compute the tables and the page of a report again.
 func (r *Report) isComputable() bool {
-	return r.Edition == Edition || r.Edition == editionWithoutRejoins
+	return r.Edition >= editionWithoutRejoins && r.Edition <= Edition
 }
 
 // Report has the tables of a report, and the records from which they were made.

@@ -33,7 +33,7 @@ func TestCountFollowsLoad(t *testing.T) {
 		}
 		w.rest("shop", 1, 2)
 		d, _ := state.Decisions.Get(w.state.View(), "shop")
-		if len(d.Victims) != 4 || !strings.HasPrefix(d.Text, "6 instances: 190 requests/s ÷ 100 = 1.9 → 2") {
+		if len(d.Victims) != 4 || !strings.HasPrefix(d.Text, "6 instances: 190 requests/s ÷ 100 = 1.9, which needs 2") {
 			t.Errorf("%+v", d)
 		}
 		if c.refused > 0 {

@@ -17,6 +17,8 @@ type Start struct {
 	Author string // the principal that asked for it
 	// Environment is the rollout of an environment to which this one belongs; nil: none.
 	Environment *core.EnvironmentRollout
+	// OneByOne: there is no room for both revisions, so each old instance ends before its successor starts.
+	OneByOne bool
 }
 
 // leastOld returns how many instances the old revision needs at least. A canary needs both revisions, also if the
@@ -62,6 +64,7 @@ func Begin(v View, start Start, now time.Time) (Change, error) {
 		return c, nil
 	}
 	s.Rollouts++
+	s.Evicted = nil
 	c.Begun = &core.Rollout{
 		Format: core.Format, Service: s.Name, Number: s.Rollouts, Kind: start.Kind,
 		From: s.Active, To: start.To, Started: now, Reason: start.Reason, Author: start.Author,
@@ -75,6 +78,9 @@ func Begin(v View, start Start, now time.Time) (Change, error) {
 		}
 		c.Begun.FromCount, c.Begun.Rolling = max(fromCount,
 			leastOld(&v, &start, s.Count)), rollingLimits(&v.spec(declared).Rollout)
+		if start.OneByOne {
+			c.Begun.Rolling = &core.Rolling{MaxUnavailable: "1"}
+		}
 		c.Begun.Recreate = needsRecreate(&v, s.Active, start.To, declared) && !slices.Contains(others, start.To)
 		if c.Begun.Recreate {
 			c.Begun.Rolling = nil

@@ -409,7 +409,7 @@ func TestWorkerReturnsAfterARollback(t *testing.T) {
 	}
 }
 
-func TestBlockedWarmRevisionGetsNoInstance(t *testing.T) {
+func TestBlockedRevisionGetsNoInstanceInTheBake(t *testing.T) {
 	for name, change := range map[string]func(*world){
 		"more are wanted": func(w *world) { must(t, w.scale(5)) },
 		"one has failed":  func(w *world) { w.ends(w.live(1)[0], core.InstanceFailed); w.plan(99) },
@@ -417,8 +417,9 @@ func TestBlockedWarmRevisionGetsNoInstance(t *testing.T) {
 		for _, blocked := range []bool{false, true} {
 			w := deployed(t, specOf("web"))
 			w.specs[2] = specOf("web")
+			w.specs[2].Rollout.Bake = core.Duration(time.Hour)
 			must(t, w.apply(2, 3))
-			until(t, w, core.RolloutRetiring)
+			until(t, w, core.RolloutBaking)
 			change(w)
 			v := w.view()
 			v.FromBlocked = blocked

@@ -15,9 +15,11 @@ type Change struct {
 	Goal int
 	// Note says why nothing needs to change; empty if something changes.
 	Note string
+	// Warnings say what a rollback does that its caller may not expect.
+	Warnings []string
 }
 
-// Scale changes the count, also that of a revision that a rollout is replacing.
+// Scale changes the count, also that of a revision that a rollout is replacing. A warm revision does not grow.
 func Scale(v View, count int) (Change, error) {
 	if err := checkNotDeleted(&v); err != nil {
 		return Change{}, err
@@ -39,9 +41,17 @@ func Scale(v View, count int) (Change, error) {
 	}
 	c := Change{Service: v.Service}
 	c.Service.Count = count
-	if r := v.currentRollout(); r != nil && r.From != 0 && r.FromCount != v.limitCount(r.From, count) {
-		ended := *r
-		ended.FromCount = v.limitCount(r.From, count)
+	r := v.currentRollout()
+	if r == nil || r.From == 0 {
+		return c, nil
+	}
+
+	ended := *r
+	ended.FromCount = v.limitCount(r.From, count)
+	if r.Phase == core.RolloutRetiring {
+		ended.FromCount = min(ended.FromCount, r.FromCount)
+	}
+	if ended.FromCount != r.FromCount {
 		c.Ended = &ended
 	}
 	return c, nil

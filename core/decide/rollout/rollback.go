@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // Abort ends the rollout in progress: before its switch it fails, after it it rolls back. Aborting a rollout that rolls
@@ -86,9 +87,44 @@ func Rollback(v View, to int, history []core.Rollout, reason string, now time.Ti
 	if v.canScaleToZero() {
 		count = max(count, 1) // without an instance the revision could not be verified
 	}
-	c, err := Begin(v, Start{To: to, Count: count, Kind: core.RolloutRollback, Reason: reason}, now)
+	start := Start{To: to, Count: count, Kind: core.RolloutRollback, Reason: reason, OneByOne: v.isCramped(to, count)}
+	c, err := Begin(v, start, now)
 	c.Goal = to
+	if c.Begun != nil {
+		c.Warnings = v.warnOfRollback(&start, history)
+	}
 	return c, err
+}
+
+// isCramped reports whether a rollback works only if it replaces the instances one by one. It needs two to go on
+// serving meanwhile.
+func (v *View) isCramped(to, count int) bool {
+	canRoll := count > 1 && !v.spec(to).EveryNode
+	return canRoll && v.LacksRoom != nil && v.LacksRoom(to, count)
+}
+
+func (v *View) warnOfRollback(start *Start, history []core.Rollout) (warnings []string) {
+	name := v.Service.Name
+	if start.OneByOne {
+		warnings = append(warnings, name+": there is no room for both revisions, so the instances are replaced one by "+
+			"one, and both serve meanwhile")
+	}
+	if v.Scaling != nil || v.Ensemble != nil || v.spec(start.To).EveryNode {
+		return warnings // their count is not the operator's choice
+	}
+
+	var left core.Rollout
+	for i := range history {
+		if r := &history[i]; r.From == start.To && !r.SwitchedAt.IsZero() && r.Number > left.Number {
+			left = *r
+		}
+	}
+	if left.FromCount > start.Count {
+		warnings = append(warnings, fmt.Sprintf("%s: revision %d had %s, but a rollback keeps the count of %d; "+
+			"for the former one: instar service scale %[1]s %[5]d",
+			name, start.To, english.Count(left.FromCount, "instance"), start.Count, left.FromCount))
+	}
+	return warnings
 }
 
 // HasServed reports whether a revision has had the traffic, according to the stored rollouts.

@@ -307,7 +307,7 @@ func (p *planner) bake(r *core.Rollout) (entered bool) {
 
 // retire waits until the old revision need not stay warm any longer.
 func (p *planner) retire(r *core.Rollout) (entered bool) {
-	if until := p.service.KeepUntil; p.now.Before(until) && canStayWarm(p.v.spec(r.From)) {
+	if until := p.service.KeepUntil; p.now.Before(until) && canStayWarm(p.v.spec(r.From)) && !p.v.FromBlocked {
 		p.wakeAt(until)
 		p.wait("revision %d is kept warm until %s", r.From, formatClock(until))
 		return false

@@ -50,6 +50,8 @@ type View struct {
 	Forbids func(now time.Time) string
 	// FromBlocked: a patch has blocked the artifact of the revision that Rollout leaves.
 	FromBlocked bool
+	// LacksRoom reports whether a revision has room only instead of the active one. Only a rollback needs it.
+	LacksRoom func(revision, count int) bool
 	// DeferDrift: enough other services replace drifted instances now. This one must wait for its turn.
 	DeferDrift bool
 	// Paused says which target of the service's instances is paused since a restore; empty: none.

@@ -23,12 +23,14 @@ type placement struct {
 	noRoom   string   // why some have no place
 	lacks    int      // their revision
 	unplaced int      // their number
+
+	serving *place.Request // for those of them that would serve; nil: none
 }
 
 // begin prepares an attempt of the step's transaction, and releases the places of an earlier attempt.
 func (p *placement) begin() {
 	p.places.release(p.created)
-	p.created, p.noRoom, p.unplaced = nil, "", 0
+	p.created, p.noRoom, p.unplaced, p.serving = nil, "", 0, nil
 	p.writer = planning.NewWriter(p.Now())
 	p.writer.Budget, p.writer.Create = p.budget, p.create
 }
@@ -56,6 +58,11 @@ func (p *placement) create(tx *state.Tx, view *rollout.View, want rollout.Create
 	} else if why != "" {
 		p.noRoom, p.lacks, p.writer.More = why, want.Revision, false
 		p.unplaced += count - len(ids)
+		if want.Revision == view.Service.Active {
+			want.Count = count - len(ids)
+			request := planning.RequestFor(tx, service, want, spec)
+			p.serving = &request
+		}
 	}
 	if len(keys) > 0 {
 		planning.PutVolumes(tx, service, keys[0].Node, spec, p.writer.Now)
@@ -70,11 +77,16 @@ func (p *placement) create(tx *state.Tx, view *rollout.View, want rollout.Create
 	return len(ids)
 }
 
-// endWarm ends the warm revision of a service if instances of the new one have no room beside it.
+// endWarm ends the warm revisions beside which instances have no room: any for those that serve, and the service's own
+// for those of a new revision.
 func (p *placement) endWarm(tx *state.Tx, service string) {
 	if p.noRoom == "" {
 		return
 	}
+	if p.serving != nil {
+		p.unplaced -= planning.MakeRoom(tx, *p.serving)
+	}
+
 	svc, _ := state.Services.Get(tx, service)
 	r, ok := state.Rollouts.Get(tx, core.RolloutID(service, svc.Rollouts))
 	if ok && r.To == p.lacks && rollout.EndWarm(&svc, &r) {

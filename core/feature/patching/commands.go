@@ -22,7 +22,7 @@ func (f *Feature) Start(ctx context.Context, meta core.Meta, request core.PatchR
 		return core.Patch{}, err
 	}
 	if meta.Principal != patch.Principal { // automatic patches look again after each comparison
-		if err := f.awaitComparison(ctx); err != nil {
+		if err := f.awaitComparison(ctx, &request); err != nil {
 			return core.Patch{}, err
 		}
 	}

@@ -102,13 +102,7 @@ func (f *Feature) startServices(ctx context.Context, meta core.Meta, request cor
 func (f *Feature) findAffected(
 	ctx context.Context, r state.Reader, request *core.PatchRequest,
 ) ([]core.Revision, error) {
-	names := slices.Compact(slices.Sorted(slices.Values(ensembles.Members(r, request.Services))))
-	if len(names) == 0 {
-		for name := range state.Services.All(r) {
-			names = append(names, name)
-		}
-		slices.Sort(names)
-	}
+	names := servicesOf(r, request)
 	var out []core.Revision
 	for _, name := range names {
 		if err := deploy.CheckMayPatch(r, identity.CallerOf(ctx), name); err != nil {
@@ -136,12 +130,34 @@ func (f *Feature) findAffected(
 	if len(out) > 0 {
 		return out, nil
 	}
-	what := "an open vulnerability"
-	if request.Vulnerability != "" {
-		what = request.Vulnerability
+	return nil, f.errNoneAffected(r, names, request.Vulnerability)
+}
+
+// servicesOf returns the services of a request, sorted.
+func servicesOf(r state.Reader, request *core.PatchRequest) []string {
+	names := ensembles.Members(r, request.Services)
+	if len(names) == 0 {
+		for name := range state.Services.All(r) {
+			names = append(names, name)
+		}
 	}
-	return nil, core.Errorf(core.CodeNotFound, "no service is known to have %s", what).
-		WithHint("`instar vulnerabilities` lists the known ones, with their age")
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
+// errNoneAffected agrees with the list of vulnerabilities, which also has those of warm revisions.
+func (f *Feature) errNoneAffected(r state.Reader, services []string, vulnerability string) error {
+	what := cmp.Or(vulnerability, "an open vulnerability")
+	isWanted := func(v core.Vulnerability) bool { return vulnerability == "" || v.IsCalled(vulnerability) }
+	for _, name := range services {
+		svc, _ := state.Services.Get(r, name)
+		warm, isWarm := state.Revisions.Get(r, core.RevisionID(name, svc.Previous))
+		if isWarm && slices.ContainsFunc(planning.Contents(r, &warm, warm.Spec.Artifact, f.Now()).Open, isWanted) {
+			return core.Errorf(core.CodeNotFound, "no revision that serves is known to have %s, but the warm revision "+
+				"%d of %s has", what, warm.Number, name).WithHint("to stop it: instar service retire %s", name)
+		}
+	}
+	return core.Errorf(core.CodeNotFound, "no service is known to have %s", what).
+		WithHint("`instar vulnerabilities` lists the known ones, and the services whose content is not known")
 }
 
 // replaceable is the revision that has the traffic of a service. While a rollout is under way, a patch waits for its
@@ -332,6 +348,7 @@ func (f *Feature) endStep(tx *state.Tx, p *core.Patch, s *core.PatchStep) {
 		compliance.BlockArtifact(tx, &core.BlockedArtifact{
 			Driver: s.Driver, Digest: s.From.Digest, Source: s.From.Source, Vulnerabilities: s.Fixes, Since: now, By: p.By,
 		})
+		planning.EndWarmWith(tx, s.Driver, s.From.Digest)
 	case core.StepFailed:
 		for _, id := range s.Fixes {
 			if hasDecision(tx, id, s.Service, now) {

@@ -73,7 +73,10 @@ func (c *Controller) Round(ctx context.Context, _ loop.Due) (time.Duration, erro
 }
 
 // Tick makes one decision for every service, as of a time. Round calls it.
-func (c *Controller) Tick(ctx context.Context, at time.Time) { c.decideAll(ctx, at, false) }
+func (c *Controller) Tick(ctx context.Context, at time.Time) {
+	c.decideAll(ctx, at, false)
+	c.clearUnmet(ctx)
+}
 
 // Look decides between two ticks, and only adds instances. It uses the mean of as long a period as a tick, so it reacts
 // to a rise that the next tick would also show.
@@ -183,6 +186,9 @@ func (t *turn) work(ctx context.Context, services <-chan *service) {
 			continue
 		}
 		d, seq, ok := t.decide(ctx, s)
+		if svc, _ := state.Services.Get(t.view, s.name); ok && !t.between {
+			t.storeUnmet(ctx, &svc, s.unmet, d.Basis.Room)
+		}
 		if !ok || !changes(t.view, &d) || t.between && !adds(t.view, &d) {
 			continue
 		}

@@ -27,10 +27,7 @@ func (r *rooms) find(svc *core.Service, more int) *core.ScaleRoom {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.ledger == nil {
-		r.ledger, r.targets = place.NewLedger(), planning.ComputeTargets(r.view)
-		for id, inst := range state.Instances.All(r.view) {
-			r.ledger.Set(id, planning.Claim(r.view, &inst))
-		}
+		r.ledger, r.targets = planning.ServingLedger(r.view), planning.ComputeTargets(r.view)
 	}
 	unplaced := 0
 	if svc.Unplaced != nil {
@@ -62,7 +59,7 @@ func (r *rooms) find(svc *core.Service, more int) *core.ScaleRoom {
 // growing returns the revisions that get more instances when the count increases. During a blue-green rollout both do.
 func (r *rooms) growing(svc *core.Service) []int {
 	newest, ok := state.Rollouts.Get(r.view, core.RolloutID(svc.Name, svc.Rollouts))
-	if !ok || newest.Phase.Over() || newest.Rolling != nil || newest.From == 0 {
+	if !ok || newest.Phase.Done() || newest.Rolling != nil || newest.From == 0 {
 		return []int{cmp.Or(svc.Active, svc.Revision)}
 	}
 	return slices.Compact([]int{newest.From, newest.To})

@@ -22,6 +22,7 @@ type service struct {
 	samples []scale.Sample // oldest first
 	limits  map[int]core.Resources
 	loaded  *loaded       // since the last sample
+	unmet   int           // instances that the last decision has left out for lack of room
 	start   time.Duration // how long instances took to become healthy; 0: unknown
 }
 
@@ -65,11 +66,16 @@ func (t *turn) decide(ctx context.Context, s *service) (core.ScaleDecision, uint
 	in, start := input(t.view, &scaling, &svc, t.at)
 	in.Samples = t.sample(ctx, s, &scaling, svc.Count)
 	d := scale.Decide(in)
+	needed := d.To
 	if more := d.To - d.From; more > 0 {
 		in.Room = t.rooms.find(&svc, more)
 		if in.Room != nil {
 			d = scale.Decide(in)
 		}
+	}
+	s.unmet = 0
+	if d.Mode != core.ScaleObserves {
+		s.unmet = needed - d.To
 	}
 	d.Start = cmp.Or(core.Duration(s.start), start)
 	return d, state.Scalings.Seq(t.view, s.name), true

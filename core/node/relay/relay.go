@@ -278,15 +278,19 @@ func (r *Relay) Reach(ctx context.Context, view *state.View, e core.Endpoint) (a
 	for first := true; ; first = false {
 		r.mu.Lock()
 		local, known := r.endpoints[remote.ID()]
-		updated, failure := r.updated, r.failure
+		updated, failure, unreached := r.updated, r.failure, r.unreached[remote.Node]
 		r.mu.Unlock()
 		if known && local.up {
 			return local.address, nil
 		}
-		if known {
+		if known && (unreached != "" || state.WhyUnavailable(view, remote.Node, core.NodeUnreachable) != "") {
 			return local.address,
 				fmt.Errorf("instance %s of node %s cannot be reached through its relay at %s; see instar status",
 					remote.Instance, remote.Node, orUnknown(node.Relay))
+		}
+		if known {
+			return local.address, fmt.Errorf("instance %s of node %s does not accept connections at %s",
+				remote.Instance, remote.Node, remote.Address)
 		}
 		if first {
 			select {

@@ -3,6 +3,7 @@ package problems
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
@@ -142,6 +143,8 @@ func (c causes) followsLossOf(r *core.Risk, node string) bool {
 		})
 	case core.ProblemWritesLost:
 		return r.Node == node
+	case core.ProblemRouteFails: // its relay does not answer
+		return r.Cause != nil && strings.Contains(r.Cause.Message, " of node "+node+" ")
 	case core.ProblemCopyStale, core.ProblemCopyUnverified:
 		return r.Subject == node || c.needs(r.Service, node)
 	case core.ProblemCopyMissing:

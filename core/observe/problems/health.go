@@ -62,7 +62,7 @@ func healthRisks(v *state.View, now time.Time) (out []core.Risk) {
 			failures = nil // serviceRisks or replicaRisks names the node, with a better remedy
 		}
 		out = append(out, slices.Concat(failures, h.driftRisks(now), rolloutRisks(v, &svc, now),
-			volumeSnapshotRisks(v, name), loopbackRisks(v, &svc), siblingRisks(v, &svc))...)
+			evictionRisks(&svc, now), volumeSnapshotRisks(v, name), loopbackRisks(v, &svc), siblingRisks(v, &svc))...)
 	}
 	return append(out, calleeRisks(v, down)...)
 }
@@ -146,6 +146,10 @@ func (h *health) unhealthyRisk(v *state.View, inst *state.UnwellInstance) (r cor
 		r = h.risk(core.ProblemUnhealthy, "read `instar logs "+h.svc.Name+"`, and check what the program depends on",
 			"its health check fails")
 		r.Since, r.Next = reported.Updated, "replaces the instance, unless it recovers first"
+		if activeSpec(v, h.svc).KeepsUnhealthy() {
+			r.Next = "lets the instance run, and goes on checking it"
+			r.Hint += "; to replace it: instar instance replace " + inst.ID
+		}
 	}
 	r.Cause = &core.Failure{Message: inst.ID + " on " + inst.Node + ": " + inst.Status.Unhealthy}
 	return r
@@ -194,7 +198,7 @@ func unexplainedRisks(v *state.View, known []core.Risk, now time.Time) (out []co
 		r := serviceRisk(name, core.ProblemNotServing, core.SeverityWarning, "instar wait "+name,
 			"service %s has no healthy instance at the moment", name)
 		if waiting := planning.Waiting(v, name, now); waiting != "" {
-			r.Next = "waits for " + waiting
+			r.Next = "waits: " + waiting
 		}
 		out = append(out, r)
 	}

@@ -43,3 +43,13 @@ func rolloutRisks(v *state.View, svc *core.Service, now time.Time) []core.Risk {
 	p.Subject, p.Since, p.Cause = id, r.PhaseAt, r.Failure
 	return []core.Risk{p}
 }
+
+// evictionRisks returns a notice for as long as a revision would have stayed warm.
+func evictionRisks(svc *core.Service, now time.Time) []core.Risk {
+	if svc.Evicted == nil || !now.Before(svc.Evicted.Until) {
+		return nil
+	}
+	return []core.Risk{serviceRisk(svc.Name, core.ProblemRollbackSlow, core.SeverityNotice, "",
+		"a rollback of service %s takes longer: revision %d has given its room to instances that serve",
+		svc.Name, svc.Evicted.Revision)}
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // serviceRisks returns the services that cannot have their instances, or whose limits a node does not keep.
@@ -37,6 +38,8 @@ func serviceRisks(v *state.View) []core.Risk {
 			out = append(out, serviceRisk(name, core.ProblemNoRoom, criticalIf(healthOf(v, &svc).isDown()),
 				"start missing nodes or add some, scale services down, or lower the requirements of this one",
 				"service %s has no room for %s", name, unplaced(svc.Unplaced)))
+		} else if svc.Unmet != nil {
+			out = append(out, unmetRisk(&svc))
 		}
 		if svc.Maintenance {
 			out = append(out, serviceRisk(name, core.ProblemMaintenance, core.SeverityWarning,
@@ -55,6 +58,15 @@ func serviceRisks(v *state.View) []core.Risk {
 		}
 	}
 	return out
+}
+
+func unmetRisk(svc *core.Service) core.Risk {
+	r := serviceRisk(svc.Name, core.ProblemNoRoom, core.SeverityWarning,
+		"add a node, or scale other services down; details: instar scale explain "+svc.Name,
+		"service %s needs %s for its load, but lacks %s",
+		svc.Name, english.Count(svc.Unmet.Instances, "more instance"), svc.Unmet.Reason)
+	r.Since = svc.Unmet.Since
+	return r
 }
 
 // lostVolumeHint recommends only data that exists, and an empty volume only if no copy has the last data.

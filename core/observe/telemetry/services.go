@@ -19,7 +19,7 @@ var (
 	serviceRevision = gauge("instar_service_active_revision",
 		"Number of the revision that gets the requests. From the leader only.", "service")
 	serviceUnplaced = gauge("instar_service_instances_unplaced",
-		"Wanted instances that do not exist because no target has room for them. From the leader only.", "service")
+		"Instances that the count or the load needs, and that no target has room for. From the leader only.", "service")
 	serviceHeld = gauge("instar_service_waits_for_node",
 		"1 for the node that is down and that a service waits for: an instance that must not run twice may still run "+
 			"there, or its volume is there. From the leader only.", "service", "node")
@@ -61,11 +61,13 @@ func (o output) addServices(view *state.View) {
 		} else {
 			o.add(serviceFailures, 0, name)
 		}
-		if svc.Unplaced != nil {
-			o.add(serviceUnplaced, float64(svc.Unplaced.Instances), name)
-		} else {
-			o.add(serviceUnplaced, 0, name)
+		unplaced := 0
+		for _, lack := range []*core.Unplaced{svc.Unplaced, svc.Unmet} {
+			if lack != nil {
+				unplaced += lack.Instances
+			}
 		}
+		o.add(serviceUnplaced, float64(unplaced), name)
 		if held, is := state.HeldBy(view, &svc); is {
 			o.add(serviceHeld, 1, name, held.Node.Node)
 		}

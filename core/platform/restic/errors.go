@@ -139,7 +139,37 @@ func (r *Repository) explain(command string, said *messages, exit error) error {
 		return core.Errorf(core.CodeConflict, "%w: %s", errLocked, text).
 			WithHint("if that process has ended, its lock expires after 30 minutes")
 	}
+	if cause, hint := findCause(short); command == "restore" && cause != "" {
+		return core.Errorf(core.CodeConflict, "restic %s: %s", command, cause).WithHint("%s", hint)
+	}
 	return core.Errorf(core.CodeConflict, "restic %s: %s", command, text)
+}
+
+// fetchCauses are the usual reasons why a fetch fails. restic repeats them for each file.
+var fetchCauses = []struct {
+	said *regexp.Regexp
+	hint string
+}{
+	{regexp.MustCompile(`no space left on device|disk quota exceeded`), "free some room on that node, and restore again"},
+	{
+		regexp.MustCompile(`ciphertext verification failed|wrong data returned|invalid data returned|` +
+			`not found in (repository|index)|The specified key does not exist`),
+		"the backup is damaged: `instar backup check` finds what it lacks, and -from chooses another one",
+	},
+	{
+		regexp.MustCompile(`connection refused|connection reset by peer|no such host|no route to host|i/o timeout`),
+		"the node does not reach the store of the repository; restore again when it does",
+	},
+}
+
+// findCause returns the part of restic's messages that says why a fetch has failed, and the remedy; empty: not known.
+func findCause(lines []string) (cause, hint string) {
+	for _, known := range fetchCauses {
+		if cause := known.said.FindString(strings.Join(lines, "\n")); cause != "" {
+			return cause, known.hint
+		}
+	}
+	return "", ""
 }
 
 // hideSecrets removes credentials from a message, which the audit log may keep for ever.

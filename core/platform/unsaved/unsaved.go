@@ -168,7 +168,15 @@ func OfProgram(file string) []Need {
 	if file == "" || slices.Contains(basicPrograms, path.Base(file)) {
 		return nil
 	}
-	return []Need{{Kind: Program, Path: file, Text: "it runs the program " + file}}
+	return []Need{{Kind: Program, Path: file, Text: runsProgram + file}}
+}
+
+const runsProgram = "it runs the program "
+
+// IsSystemProgram reports whether the text of a need names a program that the system's packages install.
+func IsSystemProgram(text string) bool {
+	file, isProgram := strings.CutPrefix(text, runsProgram)
+	return isProgram && slices.Contains([]string{"/bin", "/sbin", "/usr/bin", "/usr/sbin"}, path.Dir(file))
 }
 
 // findProgram returns the program of the machine that a command begins with; empty: the instance has it.

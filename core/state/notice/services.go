@@ -55,6 +55,21 @@ func (w *writer) describeRoom(now, before *core.Service, about core.Notice) {
 	case now.Unplaced == nil && had:
 		w.add(core.TopicService, notable, about, "service %s has room for all of its instances again", now.Name)
 	}
+
+	if before == nil {
+		return
+	}
+	switch {
+	case now.Unmet != nil && before.Unmet == nil:
+		w.add(core.TopicService, warning, about, "service %s cannot scale out for its load, for lack of %s",
+			now.Name, now.Unmet.Reason)
+	case now.Unmet == nil && before.Unmet != nil:
+		w.add(core.TopicService, notable, about, "service %s has room for its load again", now.Name)
+	}
+	if now.Evicted != nil && before.Evicted == nil {
+		w.add(core.TopicService, notable, about,
+			"the warm revision %d of service %s stops, because instances that serve need its room", now.Evicted.Revision, now.Name)
+	}
 }
 
 func (w *writer) describeRollout() {

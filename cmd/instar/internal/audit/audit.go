@@ -1,10 +1,10 @@
 package audit
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -25,9 +25,10 @@ func (u commands) auditCommand() *cli.Command {
 		Name: "audit", Usage: "the audit log: list, show, verify, export, prove, stream", Subcommands: []*cli.Command{
 			{
 				Name: "list", Aliases: []string{"ls"}, Usage: "list records, newest first",
-				Description: "Example:\n  instar audit list -object service/shop -since 24h",
+				Description: "Examples:\n  instar audit list -people\n  instar audit list -object service/shop -since 24h",
 				Flags: []cli.Flag{
 					&cli.IntFlag{Name: "n", Usage: "the number of records", Value: 50},
+					&cli.BoolFlag{Name: "people", Usage: "leave out what instar has done by itself"},
 					&cli.StringFlag{Name: "principal", Usage: "only records of this `PRINCIPAL`"},
 					&cli.StringFlag{Name: "verb", Usage: "only this `VERB`, or group of verbs, for example service"},
 					&cli.StringFlag{Name: "object", Usage: "only records that write this object: KIND/ID, or KIND"},
@@ -36,7 +37,7 @@ func (u commands) auditCommand() *cli.Command {
 				}, Action: connect.NoArgument(u.auditList),
 			},
 			{
-				Name: "show", Usage: "show a record with everything that it wrote", ArgsUsage: "SEQ",
+				Name: "show", Usage: "show who has changed what in a record, and all that it wrote", ArgsUsage: "SEQ",
 				Description: "Example:\n  instar audit show 17", Action: connect.OneArgument("record", u.auditShow),
 			},
 			{
@@ -88,22 +89,18 @@ func (u commands) auditList(c *cli.Context, api *client.Client) error {
 	filter := client.Records{
 		Principal: c.String("principal"), Verb: c.String("verb"), Object: c.String("object"), Since: since, Until: until,
 	}
+	if c.Bool("people") {
+		filter.Without = strings.Join(ownPrincipals, ",")
+	}
 	records, err := u.records(c, api, filter, c.Int("n"))
 	if err != nil {
 		return err
 	}
 	return u.Show(c, records, func() error {
-		t := table.New("SEQ", "TIME", "PRINCIPAL", "VERB", "WRITES", "REASON")
-		for i := range records {
-			m := &records[i].Txn.Meta
-			t.Row(strconv.FormatUint(records[i].Seq, 10), m.When().Local().Format("2006-01-02 15:04:05.000"),
-				table.Clean(m.Principal), m.Verb,
-				writes(&records[i]), table.Abbreviate(m.Reason))
-		}
 		if len(records) == 0 && filter.Principal+filter.Verb+filter.Object != "" {
 			u.SayErr("no record matches; filters take whole names, for example -principal token:ci -object service/shop\n")
 		}
-		return t.Write(u.Out, u.Style)
+		return u.printRecords(history{c.Context, api}, records)
 	})
 }
 
@@ -126,66 +123,6 @@ func (u commands) records(c *cli.Context, api *client.Client, filter client.Reco
 		}
 	}
 	return out, nil
-}
-
-// isCondition reports whether an operation writes nothing, but requires that the object did not exist.
-func isCondition(o *core.Op) bool { return o.Delete && o.IfSeq == 0 }
-
-func writes(r *core.Record) string {
-	names := make([]string, 0, len(r.Txn.Ops))
-	for i := range r.Txn.Ops {
-		o := &r.Txn.Ops[i]
-		if isCondition(o) {
-			continue
-		}
-		name := string(o.Kind) + "/" + table.Clean(o.ID)
-		if o.Delete {
-			name = "-" + name
-		}
-		names = append(names, name)
-	}
-	return table.Abbreviate(table.Some(names))
-}
-
-func (u commands) auditShow(c *cli.Context, api *client.Client, text string) error {
-	seq, err := strconv.ParseUint(text, 10, 64)
-	if err != nil || seq == 0 {
-		return ui.Usage("%q is not the number of a record", text)
-	}
-	r, err := api.Record(c.Context, seq)
-	if err != nil {
-		return err
-	}
-	return u.Show(c, r, func() error {
-		m := &r.Txn.Meta
-		u.Say("%s   %s\n  %s by %s   %s\n  leaf %s\n",
-			u.Style.Bold(fmt.Sprintf("record %d", r.Seq)), m.When().Local().Format(time.RFC3339Nano),
-			m.Verb, table.Clean(m.Principal), table.Clean(m.Reason), r.LeafHash)
-		if !m.Clock.IsZero() {
-			u.Say("  dated %s in the log, whose times never go back\n", m.Time.Local().Format(time.RFC3339Nano))
-		}
-		for i := range r.Txn.Ops {
-			o := &r.Txn.Ops[i]
-			if isCondition(o) {
-				u.Say("\n%s %s/%s did not exist\n", u.Style.Faint("while"), o.Kind, table.Clean(o.ID))
-				continue
-			}
-			if o.Delete {
-				u.Say("\n%s %s/%s\n", u.Style.Bad("deletes"), o.Kind, table.Clean(o.ID))
-				continue
-			}
-			var v any
-			if err := json.Unmarshal(o.Value, &v); err != nil {
-				return fmt.Errorf("%s %s: %w", o.Kind, o.ID, err)
-			}
-			data, err := ui.ToYAML(o.Value)
-			if err != nil {
-				return err
-			}
-			u.Say("\n%s %s/%s\n%s", u.Style.Good("writes"), o.Kind, table.Clean(o.ID), data)
-		}
-		return nil
-	})
 }
 
 func (u commands) auditExport(c *cli.Context, api *client.Client, path string) error {

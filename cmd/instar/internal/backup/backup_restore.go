@@ -79,6 +79,7 @@ func (u commands) backupRestore(c *cli.Context, api *client.Client) error {
 		report.Note("%s (%s) goes from backup %s to node %s", t.Text(), table.Size(t.Bytes), plan.Backup, t.Node)
 		switch {
 		case t.InPlace:
+			report.InPlace = true
 			report.Plan(t.Service, placeOf(&t.BackupPart))
 			report.Warn("the current data of %s is deleted for good, and %s is down until the fetch has ended",
 				t.Text(), t.Service)

@@ -56,7 +56,7 @@ func (u commands) backupSetupCommands() []*cli.Command {
 				&cli.BoolFlag{Name: "delete", Usage: "delete the schedule; its backups stay"},
 				ui.ReasonFlag(),
 			},
-			Action: connect.OneArgument("schedule", u.backupSchedule),
+			Action: u.backupScheduleByVerb,
 		},
 		{
 			Name: "resume", Usage: "let a restored cluster make backups again",
@@ -169,8 +169,28 @@ func (u commands) backupInit(c *cli.Context, api *client.Client, address string)
 	})
 }
 
+// backupScheduleByVerb lets the verbs of other commands work. They are no subcommands, because a schedule may have such
+// a name.
+func (u commands) backupScheduleByVerb(c *cli.Context) error {
+	verb := c.Args().First()
+	isRemoval := slices.Contains([]string{"remove", "rm", "delete"}, verb)
+	if hasVerb := isRemoval || verb == "set"; !hasVerb || c.NArg() != 2 {
+		return connect.OneArgument("schedule", u.backupSchedule)(c)
+	}
+
+	if isRemoval {
+		if err := c.Set("delete", "true"); err != nil {
+			return err
+		}
+	}
+	api, err := connect.Client(c)
+	if err != nil {
+		return err
+	}
+	return u.backupSchedule(c, api, c.Args().Get(1))
+}
+
 func (u commands) backupSchedule(c *cli.Context, api *client.Client, name string) error {
-	// It is no subcommand, because a schedule may have this name.
 	isChange := c.Bool("delete") || c.IsSet("at")
 	if !isChange && (name == "list" || name == "ls") {
 		return u.backupScheduleList(c, api)

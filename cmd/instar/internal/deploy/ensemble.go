@@ -90,7 +90,7 @@ func (u commands) memberTable(members []core.ServiceView) error {
 
 		roll := ""
 		if v.Rollout != nil {
-			roll = fmt.Sprintf("%d %s", v.Rollout.Rollout.Number, rolloutPhase(u.Style, v.Rollout.Rollout.Phase))
+			roll = rolloutState(u.Style, &v.Rollout.Rollout)
 		}
 		t.Row(v.Service.Name, m.Node, table.Number(v.Service.Active), state, roll)
 	}

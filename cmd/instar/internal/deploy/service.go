@@ -3,7 +3,6 @@ package deploy
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
 	"time"
 
@@ -90,49 +89,67 @@ func (u commands) serviceList(c *cli.Context, api *client.Client) error {
 }
 
 func (u commands) serviceTable(items []core.ServiceView) error {
-	columns, scaled := []string{"SERVICE", "REVISION", "HEALTHY", "WARM", "ROLLOUT", "ROUTES"}, false
-	for i := range items {
-		scaled = scaled || items[i].Scaling != nil
-	}
-	if scaled {
-		columns = slices.Insert(columns, 3, "SCALES")
-	}
-	t := table.New(columns...)
-	for i := range items {
-		v := &items[i]
-		s := &v.Service
-		healthy := fmt.Sprintf("%d/%d", v.Healthy, s.Count)
-		if v.Healthy < s.Count {
-			healthy = u.Style.Warn(healthy)
-		}
-		roll := ""
-		if v.Rollout != nil {
-			roll = fmt.Sprintf("%d %s", v.Rollout.Rollout.Number, rolloutPhase(u.Style, v.Rollout.Rollout.Phase))
-		}
-		if v.Healthy == 0 && s.Count > 0 && v.Rollout != nil && v.Rollout.Rollout.Phase.Good() {
-			roll = fmt.Sprintf("%d %s, %s", v.Rollout.Rollout.Number, v.Rollout.Rollout.Phase, u.Style.Bad("now down"))
-		}
-		if s.Deleting {
-			roll = u.Style.Warn("deleting")
-		}
-		routes := make([]string, 0, len(v.Routes))
-		for _, r := range v.Routes {
-			routes = append(routes, ui.RouteAddress(r.Host, r.Listen, r.Path))
-		}
-		if s.Maintenance {
-			routes = slices.Insert(routes, 0, u.Style.Warn("in maintenance"))
-		}
-		row := []string{s.Name, table.Number(s.Active), healthy, table.Number(s.Previous), roll, table.List(routes)}
-		if scaled {
-			row = slices.Insert(row, 3, u.scales(v.Scaling))
-		}
-		t.Row(row...)
-	}
-	if t.Len() == 0 {
+	if len(items) == 0 {
 		u.Say("no services; declare one with: instar apply FILE\n")
 		return nil
 	}
+
+	t := table.New("SERVICE", "REVISION", "HEALTHY", "SCALES", "ROLLOUT", "WARM FOR A ROLLBACK", "ROUTES")
+	for i := range items {
+		v := &items[i]
+		healthy := fmt.Sprintf("%d/%d", v.Healthy, v.Service.Count)
+		if v.Healthy < v.Service.Count {
+			healthy = u.Style.Warn(healthy)
+		}
+
+		var routes []string
+		if v.Service.Maintenance {
+			routes = append(routes, u.Style.Warn("in maintenance"))
+		}
+		for _, r := range v.Routes {
+			routes = append(routes, ui.RouteAddress(r.Host, r.Listen, r.Path))
+		}
+
+		t.Row(v.Service.Name, table.Number(v.Service.Active), healthy, u.scales(v.Scaling), u.newestRollout(v),
+			warmText(v), table.List(routes))
+	}
+
+	t.DropIfEmpty("SCALES", "WARM FOR A ROLLBACK")
 	return t.Write(u.Out, u.Style)
+}
+
+func (u commands) newestRollout(v *core.ServiceView) string {
+	switch {
+	case v.Service.Deleting:
+		return u.Style.Warn("deleting")
+	case v.Rollout == nil:
+		return ""
+	case v.Healthy == 0 && v.Service.Count > 0 && v.Rollout.Rollout.Phase.Good():
+		return rolloutState(u.Style, &v.Rollout.Rollout) + ", " + u.Style.Bad("now down")
+	}
+	return rolloutState(u.Style, &v.Rollout.Rollout)
+}
+
+// rolloutState names a rollout with its phase. Beside the revision that serves, "retiring" would seem to be about that.
+func rolloutState(style table.Style, r *core.Rollout) string {
+	if r.Phase == core.RolloutRetiring {
+		return r.ID() + " " + style.Good("done")
+	}
+	return r.ID() + " " + rolloutPhase(style, r.Phase)
+}
+
+// warmText names the warm revision. If that is smaller than the one that serves, a rollback takes longer.
+func warmText(v *core.ServiceView) string {
+	if v.Service.Previous == 0 {
+		return ""
+	}
+
+	text := fmt.Sprintf("revision %d until %s", v.Service.Previous, table.Clock(v.Service.KeepUntil))
+	isRetiring := v.Rollout != nil && v.Rollout.Rollout.Phase == core.RolloutRetiring
+	if isRetiring && v.Rollout.Progress.Warm < v.Service.Count {
+		text += fmt.Sprintf(", only %d of %d instances", v.Rollout.Progress.Warm, v.Service.Count)
+	}
+	return text
 }
 
 func (u commands) serviceShow(c *cli.Context, api *client.Client, name string) error {

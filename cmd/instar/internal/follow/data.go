@@ -30,6 +30,8 @@ type DataReport struct {
 	copies []core.DataPlace // that the plan has found to be newer
 	// followers are the copies that seemed to have what the volume has. planned are all places that the plan has seen.
 	followers, planned []core.DataPlace
+
+	InPlace bool // the current data is not kept
 }
 
 // NewDataReport returns the report of one command.
@@ -72,6 +74,7 @@ func (r *DataReport) Plan(service string, from core.DataPlace) {
 	for _, p := range newerPlaces(data, &from) {
 		switch {
 		case p.Kind == core.DataCopy && from.Kind == core.DataCopy && p.Node == from.Node:
+		case p.Kind == core.DataVolume && r.InPlace:
 		case p.Kind == core.DataVolume && p.Trouble == "":
 			r.Note("what %s has now is kept as a snapshot", p.Text())
 		case p.Kind == core.DataCopy && p.Command+p.Trouble == "":

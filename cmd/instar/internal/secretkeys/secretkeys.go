@@ -125,7 +125,11 @@ func Adopt(u *ui.UI, c *cli.Context, api *client.Client, keys []core.SecretKey) 
 	defer cancel()
 	err := retryAfterRestore(ctx, func() error {
 		out, err := api.AdoptSecretKeys(ctx, client.Write{}, keys)
-		if err == nil && !ui.ForPrograms(c) {
+		switch {
+		case err != nil, ui.ForPrograms(c):
+		case out.Keys == 0:
+			u.SayDone("the keys of the secrets are restored already\n")
+		default:
 			u.SayDone("the cluster has %s of secrets again\n", english.Count(out.Keys, "key"))
 		}
 		return err

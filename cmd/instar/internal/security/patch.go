@@ -174,8 +174,11 @@ func (u commands) startPatch(c *cli.Context, request core.PatchRequest, settled 
 
 	deadline := time.Now().Add(c.Duration("timeout"))
 	p, err := api.StartPatch(c.Context, connect.Write(c), request)
-	for awaitsComparison(err) && time.Now().Before(deadline) {
-		u.SayErr("waiting: %s\n", table.Clean(err.Error()))
+	for said := ""; awaitsComparison(err) && time.Now().Before(deadline); {
+		if err.Error() != said {
+			said = err.Error()
+			u.SayErr("waiting: %s\n", table.Clean(said))
+		}
 		p, err = api.StartPatch(c.Context, connect.Write(c), request)
 	}
 	if err != nil {
@@ -184,7 +187,7 @@ func (u commands) startPatch(c *cli.Context, request core.PatchRequest, settled 
 	return u.followPatch(c, api, p, settled)
 }
 
-// awaitsComparison reports whether the leader has waited in vain for the comparison with new advisories.
+// awaitsComparison reports whether the leader has waited in vain for a scan, or a comparison with advisories.
 func awaitsComparison(err error) bool {
 	e, ok := core.AsError(err)
 	return ok && e.Object == string(core.KindMatching)+"/"+core.MatchingObject

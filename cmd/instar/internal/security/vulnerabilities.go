@@ -1,7 +1,9 @@
 package security
 
 import (
+	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -53,12 +55,13 @@ func (u commands) vulnerabilities(c *cli.Context, api *client.Client) error {
 			return err
 		}
 		u.printUnknown(&all)
+		u.printNextSteps(c.Context, api, &all)
 		return nil
 	})
 }
 
 func (u commands) vulnerabilityTable(all *core.Vulnerabilities, whole bool) error {
-	t := table.New("VULNERABILITY", "SEVERITY", "", "FIXED IN", "SERVICES", "INSTANCES", "KNOWN", "DUE", "DATA")
+	t := table.New("VULNERABILITY", "SEVERITY", "", "FIXED IN", "SERVICES", "INSTANCES", "KNOWN", "DUE", "ADVISORIES")
 	rows := 0
 	for i := range all.Items {
 		v := &all.Items[i]
@@ -177,7 +180,8 @@ func (u commands) printVulnerability(all *core.Vulnerabilities, id string) error
 			u.Say("also known as %s\n", table.Clean(strings.Join(v.Aliases, ", ")))
 		}
 		u.Say("\n")
-		t := table.New("SERVICE", "REVISION", "PACKAGE", "VERSION", "FIXED IN", "INSTANCES", "KNOWN", "DUE", "STATUS", "DATA")
+		t := table.New("SERVICE", "REVISION", "PACKAGE", "VERSION", "FIXED IN", "INSTANCES", "KNOWN", "DUE", "STATUS",
+			"ADVISORIES")
 		for j := range v.Services {
 			s := &v.Services[j]
 			t.Row(s.Where(), strings.Trim(fmt.Sprint(s.Revisions), "[]"), table.Clean(s.Package),
@@ -214,17 +218,71 @@ func status(s *core.AffectedService) string {
 	return text
 }
 
-// printUnknown lists the artifacts that may have unknown vulnerabilities, and the age of the advisories.
+// printUnknown lists the artifacts that may have unknown vulnerabilities, with each reason once, and the age of the
+// advisories.
 func (u commands) printUnknown(all *core.Vulnerabilities) {
+	var reasons, sources []string
+	places := map[string][]string{}
 	for i := range all.Artifacts {
-		if a := &all.Artifacts[i]; len(a.Unknown) > 0 {
-			u.Say("%s %s may have more vulnerabilities: %s\n",
-				u.Style.Warn("!"), a.Where(), table.Clean(strings.Join(a.Unknown, "; ")))
+		a := &all.Artifacts[i]
+		for _, reason := range a.Unknown {
+			if a.Node != "" {
+				reason = strings.ReplaceAll(reason, "node "+a.Node, "the node")
+			}
+			if places[reason] == nil {
+				reasons = append(reasons, reason)
+			}
+			if !slices.Contains(places[reason], a.Where()) {
+				places[reason] = append(places[reason], a.Where())
+			}
 		}
 	}
+	for _, reason := range reasons {
+		u.Say("%s %s may have more vulnerabilities: %s\n",
+			u.Style.Warn("!"), english.Some(places[reason], 5), table.Clean(reason))
+	}
+
 	for i := range all.Sources {
 		s := &all.Sources[i]
-		u.Say("%s\n", u.Style.Faint(fmt.Sprintf("advisories %s: %s, imported %s",
-			table.Clean(s.Name), dataAge(s.Built), table.Ago(s.Imported))))
+		sources = append(sources, fmt.Sprintf("%s: %s, imported %s", s.Name, dataAge(s.Built), table.Ago(s.Imported)))
 	}
+	if len(sources) > 0 {
+		u.Say("%s\n", u.Style.Faint("advisories "+table.Clean(strings.Join(sources, "; "))))
+	}
+}
+
+// printNextSteps says how to end the open vulnerabilities. A patch does not change a revision that was replaced.
+func (u commands) printNextSteps(ctx context.Context, api *client.Client, all *core.Vulnerabilities) {
+	services, _ := connect.All(ctx, api.Services, client.List{}) // without them, all count as serving
+	steps := map[string]bool{}
+	for i := range all.Items {
+		for _, s := range all.Items[i].Services {
+			if s.Status == core.VulnerabilityOpen {
+				steps[nextStep(&s, services)] = true
+			}
+		}
+	}
+
+	for _, step := range slices.Sorted(maps.Keys(steps)) {
+		u.Say("%s\n", step)
+	}
+}
+
+func nextStep(s *core.AffectedService, services []core.ServiceView) string {
+	if s.Node != "" {
+		return "to see what a patch of the machines would fix: instar patch plan -nodes"
+	}
+
+	for i := range services {
+		svc := &services[i].Service
+		switch {
+		case svc.Name != s.Service, slices.Contains(s.Revisions, svc.Active), slices.Contains(s.Revisions, svc.Revision):
+		case slices.Contains(s.Revisions, svc.Previous):
+			return fmt.Sprintf("the warm revision %d of %s is vulnerable; to stop it: instar service retire %[2]s",
+				svc.Previous, svc.Name)
+		default:
+			return "the vulnerable instances of " + svc.Name + " are of an old revision, and are stopping"
+		}
+	}
+	return "to look for replacements: instar patch plan"
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
@@ -188,51 +189,6 @@ func inProgress(p *core.ServicePlan) string {
 	return "   in progress: rollout " + p.Rollout
 }
 
-// PrintDiff prints one line for each attribute that changes.
-func (u *UI) PrintDiff(diff []core.Diff) {
-	width := 0
-	for _, d := range diff {
-		width = max(width, table.Width(d.Path))
-	}
-	for _, d := range diff {
-		mark := u.Style.Warn("~")
-		switch {
-		case d.Old == "":
-			mark = u.Style.Good("+")
-		case d.New == "":
-			mark = u.Style.Bad("-")
-		}
-		u.Say("  %s %s  %s\n", mark, table.Pad(d.Path, width), change(d))
-		u.printTextDiff(d.Text)
-	}
-}
-
-func (u *UI) printTextDiff(text string) {
-	for line := range strings.Lines(text) {
-		paint := u.Style.Faint
-		switch line[0] {
-		case '+':
-			paint = u.Style.Good
-		case '-':
-			paint = u.Style.Bad
-		}
-		u.Say("      %s\n", paint(table.Clean(strings.TrimSuffix(line, "\n"))))
-	}
-}
-
-func change(d core.Diff) string {
-	switch {
-	case d.Old == "":
-		return table.Abbreviate(d.New)
-	case d.New == "":
-		return table.Abbreviate(d.Old)
-	}
-	return changed(d.Old, d.New)
-}
-
-// contextAround is how many common characters are shown on each side of the difference between two long values.
-const contextAround = 12
-
 // Transition names the revisions of a change. If from is 0, no revision serves yet.
 func Transition(from, to int) string {
 	if from == 0 {
@@ -241,44 +197,8 @@ func Transition(from, to int) string {
 	return fmt.Sprintf("revision %d → %d", from, to)
 }
 
-// changed shows an old and a new value. Of long values it shows only the part that differs.
-func changed(before, after string) string {
-	short := [2]string{table.ShortDigests(before), table.ShortDigests(after)}
-	if short[0] == short[1] { // they differ in the digits that were cut
-		short = [2]string{table.Clean(before), table.Clean(after)}
-	}
-	from, to := []rune(short[0]), []rune(short[1])
-	if len(from) <= table.LongestValue && len(to) <= table.LongestValue {
-		return short[0] + " → " + short[1]
-	}
-	same := min(len(from), len(to))
-	begin := 0
-	for begin < same && from[begin] == to[begin] {
-		begin++
-	}
-	end := 0
-	for end < same-begin && from[len(from)-1-end] == to[len(to)-1-end] {
-		end++
-	}
-	begin, end = max(0, begin-contextAround), max(0, end-contextAround)
-	return excerpt(from, begin, len(from)-end) + " → " + excerpt(to, begin, len(to)-end)
-}
-
-// excerpt is a part of a text, with … where something is left out.
-func excerpt(text []rune, begin, end int) string {
-	end = min(end, begin+table.LongestValue)
-	out := string(text[begin:end])
-	if begin > 0 {
-		out = "…" + out
-	}
-	if end < len(text) {
-		out += "…"
-	}
-	return out
-}
-
-// canaryPlan says what part of the requests the new revision gets, and for how long: "5 % of the requests for 5m0s, 50
-// % until you promote it, then all".
+// canaryPlan says what part of the requests the new revision gets, and for how long: "5 % of the requests for 5m,
+// 50 % until you promote it, then all".
 func canaryPlan(steps []core.CanaryStep) string {
 	var text strings.Builder
 	for i, step := range steps {
@@ -289,7 +209,7 @@ func canaryPlan(steps []core.CanaryStep) string {
 		if step.Manual {
 			text.WriteString(" until you promote it, ")
 		} else {
-			fmt.Fprintf(&text, " for %s, ", step.Pause)
+			fmt.Fprintf(&text, " for %s, ", spec.DurationText(step.Pause))
 		}
 	}
 	return text.String() + "then all"
@@ -301,7 +221,8 @@ func stepTimes(p *core.ServicePlan) []string {
 	var lines []string
 	if a := p.Approval; a != nil {
 		lines = append(lines,
-			fmt.Sprintf("the new revision gets requests only after its approval (%d needed, within %s)", a.By, a.Within))
+			fmt.Sprintf("the new revision gets requests only after its approval (%d needed, within %s)",
+				a.By, spec.DurationText(a.Within)))
 	}
 	if len(p.Canary) == 0 {
 		if p.Analysis != nil {
@@ -317,7 +238,7 @@ func stepTimes(p *core.ServicePlan) []string {
 		if isManual {
 			more = " and a promotion" + more
 		}
-		lines = append(lines, fmt.Sprintf("%-5s after %s at the earliest%s", share, passed, more))
+		lines = append(lines, fmt.Sprintf("%-5s after %s at the earliest%s", share, spec.DurationText(passed), more))
 	}
 	for _, step := range p.Canary {
 		more := ""

@@ -75,11 +75,8 @@ func (u *UI) printNewService(a attributes) {
 		}
 		line("listens", cmp.Or(table.Some(routes), "on no route"))
 	}
-	if cpu := a.get("resources.cpu"); cpu != "" {
-		line("cpu", cpu+"m")
-	}
-	if bytes, err := strconv.ParseInt(a.get("resources.memory"), 10, 64); err == nil {
-		line("memory", table.Size(bytes))
+	for _, name := range []string{"cpu", "memory"} {
+		line(name, DescribeChange(core.Diff{Path: "resources." + name, New: a.get("resources." + name)}))
 	}
 	line("env", table.Some(a.between("env.", "")))
 	line("files", table.Some(a.between("mount.", "")))

@@ -20,11 +20,11 @@ func TestStepTimes(t *testing.T) {
 		},
 	})
 	want := []string{
-		"the new revision gets requests only after its approval (2 needed, within 1h0m0s)",
+		"the new revision gets requests only after its approval (2 needed, within 1h)",
 		"5 %   after 0s at the earliest; ends only if the analysis passes",
-		"25 %  after 10m0s at the earliest",
-		"50 %  after 15m0s at the earliest and an approval",
-		"100 % after 15m0s at the earliest and a promotion and an approval",
+		"25 %  after 10m at the earliest",
+		"50 %  after 15m at the earliest and an approval",
+		"100 % after 15m at the earliest and a promotion and an approval",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)

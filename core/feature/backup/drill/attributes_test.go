@@ -19,7 +19,8 @@ import (
 // keptFields are those of core.Declared that a sandbox gets unchanged, and that need nothing from its machine.
 const keptFields = `Name NoScale NoPatch StartWithout Upload
 	Artifact.Source Artifact.Checksum Artifact.Digest Artifact.Parent Artifact.DerivedSource
-	Ports.Name Ports.Number Ports.CalledAt Ports.Early Resources.Memory Env Grace Single Metrics.Port Metrics.Path
+	Ports.Name Ports.Number Ports.CalledAt Ports.Early Ports.HTTP
+	Resources.Memory Env Grace Single Metrics.Port Metrics.Path
 	Mounts.Config Mounts.Digest Mounts.Path Mounts.Calls Mounts.ServiceValues Mounts.Values Mounts.Mode
 	Health.Type Health.Port Health.Path Health.Status Health.Interval Health.Timeout Health.HealthyFor Health.Failures
 	Health.Headers Health.AllowLoopback Health.KeepUnhealthy InOrder MayComplete LimitsOnly Volumes.Local
@@ -69,6 +70,8 @@ var remarkedFields = map[string][2]string{
 
 // otherFields say why they need no remark of their own.
 var otherFields = map[string]string{
+	"Build":                "the client has built the artifact, which is then like any other upload",
+	"Built":                "it only says where the artifact comes from",
 	"Health.AllowClosed":   "a drill is stricter without it, and its failure names the port",
 	"Compute.Driver":       "TestPlanNamesWhatItCannotTest",
 	"Compute.Config":       "TestEachAttributeOfADriverHasItsTreatment",

@@ -95,7 +95,7 @@ func (t *tamer) stored(r state.Reader, svc *core.Service) {
 // tameService leaves a service with the revision that served, also if the backup was made during a rollout.
 func (p Plan) tameService(tx *state.Tx, drivers Drivers, svc *core.Service, user string) {
 	svc.Count, svc.Revision, svc.Previous, svc.KeepUntil = 0, svc.Active, 0, time.Time{}
-	svc.Backoff, svc.Unplaced, svc.Maintenance = nil, nil, false
+	svc.Backoff, svc.Unplaced, svc.Unmet, svc.Maintenance = nil, nil, nil, false
 
 	if r, exists := state.Rollouts.Get(tx, core.RolloutID(svc.Name, svc.Rollouts)); exists && !r.Phase.Over() {
 		r.Phase, r.EndedAt = core.RolloutSuperseded, r.PhaseAt

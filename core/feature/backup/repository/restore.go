@@ -252,7 +252,7 @@ func (r *runner) restore(ctx context.Context, job *core.BackupJob) error {
 	job.Result = strings.Join(notes, "; ")
 	switch {
 	case err == nil && job.Result == "":
-		job.Result = job.Service + " has no volume to restore"
+		job.Result = job.Service + " is restored already" // only a restore of what is missing can have no work
 	case err != nil && job.Result != "":
 		return fmt.Errorf("%w; %s", err, job.Result)
 	}

@@ -58,19 +58,29 @@ func addUnsavedArtifact(r state.Reader, b *core.Backup, digest core.Digest) {
 	}
 }
 
-// describeUnsaved names the first entries of Backup.Unsaved, each after a semicolon.
+// describeUnsaved names the first entries of Backup.Unsaved, each once and after a semicolon. Programs of the system are
+// left to `instar cluster check`: a new machine gets them from its distribution.
 func describeUnsaved(b *core.Backup) (text string) {
 	const most = 5
-	for _, u := range b.Unsaved[:min(len(b.Unsaved), most)] {
+	var needs []core.Unsaved
+	services := map[string][]string{}
+	for _, u := range b.Unsaved {
+		if services[u.Text] == nil && !unsaved.IsSystemProgram(u.Text) {
+			needs = append(needs, u)
+		}
+		services[u.Text] = append(services[u.Text], u.Service)
+	}
+
+	for _, u := range needs[:min(len(needs), most)] {
 		label := "note"
 		if u.IsData {
 			label = "warning"
 		}
-		text += "; " + label + " about " + u.Service + ": " + u.Sentence()
+		text += "; " + label + " about " + english.Some(services[u.Text], 3) + ": " + u.Sentence()
 	}
 
-	if len(b.Unsaved) > most {
-		text += "; instar cluster check names " + english.Count(len(b.Unsaved)-most, "more thing") + " like that"
+	if len(needs) > most {
+		text += "; instar cluster check names " + english.Count(len(needs)-most, "more thing") + " like that"
 	}
 	return text
 }

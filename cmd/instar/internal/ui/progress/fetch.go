@@ -31,19 +31,16 @@ func Has(f core.Fetch) string {
 		percent(f.Done, f.Total), table.Size(f.Done), table.Size(f.Total))
 }
 
-// fetched is the progress of all nodes together, in steps of 10 %, so that a log has few lines.
+// fetched is the progress of all nodes together.
 func fetched(fetches []core.NodeFetch) string {
 	var done, total int64
 	for _, f := range fetches {
 		if f.Total == 0 {
-			return ", getting the artifact"
+			return "getting the artifact"
 		}
 		done, total = done+f.Done, total+f.Total
 	}
-	if total == 0 {
-		return ""
-	}
-	return fmt.Sprintf(", %d %% of the artifact", percent(done, total)/10*10)
+	return fmt.Sprintf("getting the artifact: %d %%", percent(done, total))
 }
 
 func percent(done, total int64) int64 {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
@@ -37,7 +38,7 @@ func TestFetchesAreShown(t *testing.T) {
 	}
 }
 
-// The log has a line for each tenth of the artifact, not for each report.
+// The log has a line about the artifact twice a minute, not for each report.
 func TestLogOfFetches(t *testing.T) {
 	var out bytes.Buffer
 	s := NewScreen(&out, false, nil, table.Style{})
@@ -45,18 +46,18 @@ func TestLogOfFetches(t *testing.T) {
 		view := rollout(core.RolloutProvisioning)
 		view.Progress.Created = 0
 		view.Progress.Fetches = []core.NodeFetch{fetch("n1", done, 100), fetch("n2", 0, 100)}
-		if err := s.Show([]core.RolloutView{view}, start); err != nil {
+		if err := s.Show([]core.RolloutView{view}, start.Add(time.Duration(done)*time.Second)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	want := ""
-	for _, tenth := range []string{"0", "10", "20", "30", "40", "50"} {
-		want += "shop/2: provisioning 0/3 created, " + tenth + " % of the artifact\n"
+	want := starting
+	for _, share := range []string{"15", "30", "45"} {
+		want += "shop/2: getting the artifact: " + share + " %\n"
 	}
 	if out.String() != want {
 		t.Errorf("%s\nwant\n%s", out.String(), want)
 	}
-	if got := fetched([]core.NodeFetch{fetch("n1", 5, 0)}); got != ", getting the artifact" {
+	if got := fetched([]core.NodeFetch{fetch("n1", 5, 0)}); got != "getting the artifact" {
 		t.Errorf("an unknown total gives %q", got)
 	}
 }

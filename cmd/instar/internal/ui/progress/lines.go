@@ -1,5 +1,5 @@
 // Package progress shows the progress of rollouts: on a terminal as a block that is redrawn in place, elsewhere as one
-// line for each change.
+// line for each phase.
 package progress
 
 import (
@@ -44,7 +44,10 @@ func Lines(v *core.RolloutView, now time.Time, style table.Style) []string {
 			style.Bad(markFailed), table.Pad(r.Phase.String(), 13), table.Clean(why(r))))
 	}
 	if v.Progress.Waiting != "" && !r.Phase.Done() {
-		out = append(out, style.Faint("   waits for: ")+table.Clean(v.Progress.Waiting))
+		out = append(out, style.Faint("   waiting: ")+table.Clean(v.Progress.Waiting))
+	}
+	if command := returnCommand(r); r.Phase == core.RolloutRetiring && command != "" {
+		out = append(out, style.Faint("   to return to it: ")+command)
 	}
 	if !r.Phase.Done() {
 		out = append(out, fetchLines(v.Progress.Fetches, style)...)
@@ -185,16 +188,7 @@ func retiring(r *core.Rollout, p *core.Progress) string {
 	if r.From == 0 || p.KeepUntil.IsZero() {
 		return ""
 	}
-	back := "roll back: instar rollback " + r.Service
-	switch {
-	case r.Environment != nil && r.Kind == core.RolloutRollback:
-		back = "" // only an apply returns all services to the newer revisions
-	case r.Environment != nil:
-		back = "roll back: instar rollback -environment " + r.Environment.Name
-	case r.Kind == core.RolloutRollback: // without -to, the command would change nothing
-		back += fmt.Sprintf(" -to %d", r.From)
-	}
-	return columns(fmt.Sprintf("revision %d stays warm until %s", r.From, p.KeepUntil.Local().Format("15:04")), back)
+	return fmt.Sprintf("revision %d stays warm until %s", r.From, table.Clock(p.KeepUntil))
 }
 
 func columns(left, right string) string {

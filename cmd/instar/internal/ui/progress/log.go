@@ -3,7 +3,6 @@ package progress
 import (
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -11,14 +10,22 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// log writes one line for each transition.
+// log writes one line for each phase. Only in a long phase it also says how far that is.
 type log struct {
 	w      io.Writer
-	last   map[string]string
-	phases map[string]core.RolloutPhase // the last phase that was printed
-	output map[string]string            // the last output of ended instances that was printed
+	last   map[string]said
+	output map[string]string // the last output of ended instances that was printed
 	waits  map[string]waiting
 }
+
+// said is what the log has printed last about a rollout.
+type said struct {
+	phase, progress string
+	at              time.Time
+}
+
+// progressEvery is the shortest time between a line and one about the progress.
+const progressEvery = 30 * time.Second
 
 // waiting is what a rollout waits for.
 type waiting struct {
@@ -31,33 +38,38 @@ type waiting struct {
 const reportWaitAfter = 3 * time.Second
 
 func newLog(w io.Writer) *log {
-	return &log{
-		w: w, last: map[string]string{}, phases: map[string]core.RolloutPhase{}, output: map[string]string{},
-		waits: map[string]waiting{},
-	}
+	return &log{w: w, last: map[string]said{}, output: map[string]string{}, waits: map[string]waiting{}}
 }
 
 func (l *log) Show(views []core.RolloutView, now time.Time) error {
 	for i := range views {
-		id, line := views[i].Rollout.ID(), Line(&views[i])
-		if l.last[id] == line {
-			if why := l.longWait(&views[i], now); why != "" {
-				if _, err := fmt.Fprintf(l.w, "%s: %s waits for %s\n", id, views[i].Rollout.Phase, why); err != nil {
-					return err
-				}
+		if text := l.news(&views[i], now); text != "" {
+			if _, err := fmt.Fprintf(l.w, "%s: %s", views[i].Rollout.ID(), text); err != nil {
+				return err
 			}
-			continue
-		}
-		if switched := l.missedSwitch(&views[i]); switched != "" {
-			line = switched + "\n" + id + ": " + line
-		}
-		l.last[id] = Line(&views[i])
-		l.phases[id] = max(l.phases[id], views[i].Rollout.Phase)
-		if _, err := fmt.Fprintf(l.w, "%s: %s\n%s", id, line, l.lastOutput(&views[i].Rollout)); err != nil {
-			return err
 		}
 	}
 	return nil
+}
+
+// news returns the lines to print about a rollout; empty: none.
+func (l *log) news(v *core.RolloutView, now time.Time) string {
+	id, phase := v.Rollout.ID(), Line(v)
+	last := l.last[id]
+	if phase != "" && phase != last.phase {
+		l.last[id] = said{phase: phase, at: now}
+		return phase + "\n" + l.lastOutput(&v.Rollout)
+	}
+	if why := l.longWait(v, now); why != "" {
+		return "waiting: " + why + "\n"
+	}
+
+	progress := describeProgress(&v.Rollout, &v.Progress)
+	if progress == "" || progress == last.progress || now.Sub(last.at) < progressEvery {
+		return ""
+	}
+	l.last[id] = said{phase: last.phase, progress: progress, at: now}
+	return progress + "\n"
 }
 
 // longWait returns what a rollout waits for if that is a task, a driver or its ensemble, if no instance can start for
@@ -66,14 +78,14 @@ func (l *log) Show(views []core.RolloutView, now time.Time) error {
 func (l *log) longWait(v *core.RolloutView, now time.Time) string {
 	id, text := v.Rollout.ID(), v.Progress.Waiting
 	isCreating := v.Rollout.Phase < core.RolloutCanary && v.Progress.Created < v.Progress.Wanted
+	hasTrouble := len(v.Progress.Troubles) > 0 && v.Rollout.Failure == nil
 	switch {
 	case v.Rollout.Phase == core.RolloutProvisioning && strings.Contains(text, "room for "):
-		text = "free resources: " + text
+		text = "no room: " + text
 	case strings.Contains(text, "cannot end yet"), strings.Contains(text, "paused by its analysis"):
-		text = "its analysis: " + text
 	case strings.Contains(text, "instar rollout approve"): // also in a canary step
 	case strings.HasPrefix(text, "task "), strings.HasPrefix(text, "its turn"), strings.HasPrefix(text, "its ensemble"):
-	case (isCreating || v.Rollout.Phase == core.RolloutVerifying) && len(v.Progress.Troubles) > 0 && v.Rollout.Failure == nil:
+	case (isCreating || v.Rollout.Phase == core.RolloutVerifying) && hasTrouble:
 		t := v.Progress.Troubles[0]
 		text = t.Instance + " on " + t.Node + ": " + t.Message
 	case v.Rollout.Phase >= core.RolloutBaking || v.Rollout.Phase == core.RolloutCanary ||
@@ -110,18 +122,4 @@ func (l *log) lastOutput(r *core.Rollout) string {
 	}
 	l.output[r.ID()] = text
 	return out.String()
-}
-
-// missedSwitch returns the line for a switch that happened between two updates, because it takes only milliseconds. A
-// rollout that was done before the first update has no such line.
-func (l *log) missedSwitch(v *core.RolloutView) string {
-	r := v.Rollout
-	printed, watched := l.phases[r.ID()]
-	entered := slices.ContainsFunc(r.History, func(h core.PhaseEntry) bool { return h.Phase == core.RolloutSwitching })
-	if !watched && r.Phase.Done() || printed >= core.RolloutSwitching || r.Phase <= core.RolloutSwitching || !entered ||
-		r.Step(core.RolloutSwitching).Replace {
-		return ""
-	}
-	r.Phase = core.RolloutSwitching
-	return Line(&core.RolloutView{Rollout: r, Progress: v.Progress})
 }

@@ -12,6 +12,8 @@ import (
 
 var start = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
+const starting = "shop/2: starting and checking 3 instances of revision 2\n"
+
 func rollout(phase core.RolloutPhase) core.RolloutView {
 	r := core.Rollout{
 		Service: "shop", Number: 2, From: 1, To: 2, Phase: phase, Started: start, PhaseAt: start.Add(10 * time.Second),
@@ -73,7 +75,7 @@ func TestLines(t *testing.T) {
  ○ switching
  ○ baking
  ○ retiring
-   waits for: 2 of 3 instances
+   waiting: 2 of 3 instances
    ! shop-a on n1: bad·[2J`},
 		"failed": {failed, `rollout shop/2                                                     00:33
  ✔ provisioning   3/3 created           n1 n2
@@ -116,7 +118,7 @@ func TestBlockDrawsInPlace(t *testing.T) {
 	}
 }
 
-// Without a terminal, there is a line for each transition, and none when only the time changes.
+// Without a terminal, there is a line for each phase, and none when only the time changes.
 func TestLogWritesTransitions(t *testing.T) {
 	var out bytes.Buffer
 	s := NewScreen(&out, false, nil, table.Style{})
@@ -127,9 +129,7 @@ func TestLogWritesTransitions(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// The switch happened between two updates, and comes from the history of the rollout.
-	want := "shop/2: provisioning 3/3 created\nshop/2: verifying 3/3 healthy\n" +
-		"shop/2: switching traffic to revision 2\nshop/2: succeeded\n"
+	want := starting + "shop/2: succeeded\n"
 	if out.String() != want {
 		t.Errorf("%q, want %q", out.String(), want)
 	}
@@ -149,7 +149,7 @@ func TestLogSaysWhatARolloutWaitsFor(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	want := "shop/2: verifying 3/3 healthy\nshop/2: verifying waits for route shop: the address is in use\n"
+	want := starting + "shop/2: waiting: route shop: the address is in use\n"
 	if out.String() != want {
 		t.Errorf("got\n%swant\n%s", &out, want)
 	}
@@ -166,7 +166,7 @@ func TestLogSaysThatThereIsNoRoom(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	want := "shop/2: provisioning 0/3 created\nshop/2: provisioning waits for free resources: " + v.Progress.Waiting + "\n"
+	want := starting + "shop/2: waiting: no room: " + v.Progress.Waiting + "\n"
 	if out.String() != want {
 		t.Errorf("got\n%swant\n%s", &out, want)
 	}

@@ -21,8 +21,7 @@ func TestLogNamesARunningTask(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if want := "shop/2: provisioning 0/3 created\nshop/2: provisioning waits for " + v.Progress.Waiting +
-		"\n"; out.String() != want {
+	if want := starting + "shop/2: waiting: " + v.Progress.Waiting + "\n"; out.String() != want {
 		t.Errorf("got\n%swant\n%s", &out, want)
 	}
 }

@@ -15,7 +15,7 @@ func TestRetiringShowsTheRollbackCommand(t *testing.T) {
 	v := rollout(core.RolloutRetiring)
 	v.Progress.KeepUntil = start.Add(time.Hour)
 	for kind, want := range map[core.RolloutKind]string{
-		core.RolloutDeploy: "roll back: instar rollback shop", core.RolloutRollback: "roll back: instar rollback shop -to 1",
+		core.RolloutDeploy: ": instar rollback shop", core.RolloutRollback: ": instar rollback shop -to 1",
 	} {
 		v.Rollout.Kind = kind
 		if got := Line(&v); !strings.HasSuffix(got, want) {
@@ -37,9 +37,9 @@ func TestLogShowsHowInstancesEnd(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	want := "shop/2: provisioning 3/3 created\n" +
-		"shop/2: provisioning 3/3 created: shop-a on n1: exited with status 1\n    | no database\n" +
-		"shop/2: provisioning 3/3 created: shop-b on n1: exited with status 1\n"
+	want := starting +
+		"shop/2: starting another instance after a failure: shop-a on n1: exited with status 1\n    | no database\n" +
+		"shop/2: starting another instance after a failure: shop-b on n1: exited with status 1\n"
 	if out.String() != want {
 		t.Errorf("%q, want %q", out.String(), want)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -89,6 +90,21 @@ func (t *Table) Row(cells ...string) {
 		row[i] = strings.ReplaceAll(cell, "\n", " ")
 	}
 	t.rows = append(t.rows, row)
+}
+
+// DropIfEmpty removes those of some columns in which no row has a value.
+func (t *Table) DropIfEmpty(titles ...string) {
+	for _, title := range titles {
+		i := slices.Index(t.header, title)
+		if slices.ContainsFunc(t.rows, func(row []string) bool { return row[i] != "" }) {
+			continue
+		}
+
+		t.header = slices.Delete(t.header, i, i+1)
+		for n := range t.rows {
+			t.rows[n] = slices.Delete(t.rows[n], i, i+1)
+		}
+	}
 }
 
 // Len is the number of rows.

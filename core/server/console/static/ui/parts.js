@@ -91,11 +91,35 @@ export function ago(time) {
   return h('time', { title: dateTime(time) }, past > -1000 ? `${duration(past)} ago` : `in ${duration(-past)}`);
 }
 
+/** The units of memory, the largest first. */
+const MEMORY_UNITS = [['TiB', 2 ** 40], ['GiB', 2 ** 30], ['GB', 1e9], ['MiB', 2 ** 20], ['MB', 1e6], ['KiB', 2 ** 10], [' bytes', 1]];
+
+/**
+ * Returns a value of a difference as the client prints it.
+ * @param {string} path
+ * @param {string} value
+ */
+function readable(path, value) {
+  const number = Number(value);
+  if (path === 'resources.memory' && number > 0) {
+    const [name, size] = MEMORY_UNITS.find((unit) => number % Number(unit[1]) === 0);
+    return `${number / Number(size)}${name}`;
+  }
+  if (path === 'resources.cpu' && number > 0) {
+    return number === 1000 ? '1 core' : `${number / 1000} cores`;
+  }
+  const hours = Number(/^(\d+)h0m0s$/.exec(value)?.[1]);
+  if (hours > 24 && hours % 24 === 0) {
+    return `${hours / 24}d`;
+  }
+  return value.replace(/^(\d+h)0m0s$/, '$1').replace(/^((?:\d+h)?\d+m)0s$/, '$1');
+}
+
 /** A list of the API's Diff. */
 export function diff(changes) {
   return changes?.length > 0 && h('ul.diff', changes.map((change) =>
     h('li', h('span', change.path), ' ',
-      change.old && h('del', spoken('from '), change.old),
+      change.old && h('del', spoken('from '), readable(change.path, change.old)),
       change.old && change.new ? muted(' → ') : ' ',
-      change.new && h('ins', spoken('to '), change.new))));
+      change.new && h('ins', spoken('to '), readable(change.path, change.new)))));
 }

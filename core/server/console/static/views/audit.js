@@ -11,7 +11,7 @@ import { button, card, code, heading, muted, problem } from '../ui/parts.js';
 import { table } from '../ui/table.js';
 
 /** The beginnings of the principals under which instar records its own work. */
-const INTERNAL_PRINCIPALS = 'controller,autoscaler,agent:';
+const INTERNAL_PRINCIPALS = 'controller,autoscaler,patcher,agent:';
 const MAX_SEARCH = 5 * SECOND;
 
 /** Returns a time of the address for the API, which explains an invalid one. */

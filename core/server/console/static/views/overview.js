@@ -47,7 +47,7 @@ export function overviewView(page) {
   }
 
   const render = ({ status, nodes, concerns, services, oldest }) => [
-    heading('Overview', { about: status.leader ? `${status.leader} is the leader · instar ${status.version}` : 'The cluster has no leader' }),
+    heading('Overview', { about: `${status.leader ? `${status.leader} is the leader · ` : ''}instar ${status.version}` }),
     attention(page, concerns),
     totals(services, nodes),
     ensembleCard(services),

@@ -1,0 +1,225 @@
+package audit
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/core/spec"
+)
+
+// A record has only the new value of each object. What has changed follows from the record that wrote the former one.
+
+// consequences are the kinds that instar writes because another object changes. They are named only if a record has no
+// others.
+var consequences = []core.Kind{
+	core.KindRevision, core.KindConfig, core.KindRollout, core.KindRoute, core.KindRouteStatus, core.KindInstance,
+	core.KindInstanceStatus, core.KindCheck, core.KindTask, core.KindPolicySet, core.KindSignatures, core.KindSecretValue,
+}
+
+// bookkeeping are the attributes that nobody chooses, and those that would show a digest or the cipher of a secret.
+var bookkeeping = []string{
+	"format", "created", "updated", "since", "began", "drilled", "revisions", "rollouts", "active", "previous",
+	"keep_until", "backoff", "unplaced", "unmet", "evicted", "secret", "sealed", "data",
+}
+
+// change is what a record has done to one object.
+type change struct {
+	object string // "token leaver"
+	action string // "is deleted"
+	diff   []core.Diff
+}
+
+// The actions.
+const (
+	created = "is created"
+	deleted = "is deleted"
+	changed = "changes"
+	written = "is written" // its former value could not be read
+)
+
+// summary is a change in one line, with its first difference.
+func (c *change) summary() string {
+	if len(c.diff) == 0 {
+		return c.object + " " + c.action
+	}
+
+	first := c.diff[0]
+	verb := ""
+	if first.Old == "" {
+		verb = "+"
+	} else if first.New == "" {
+		verb = "-"
+	}
+	return fmt.Sprintf("%s: %s%s %s", c.object, verb, table.Clean(first.Path), ui.DescribeChange(first))
+}
+
+// history reads former values of objects.
+type history struct {
+	ctx context.Context //nolint:containedctx // it lives for one command
+	api *client.Client
+}
+
+// isCondition reports whether an operation writes nothing, but requires that the object did not exist.
+func isCondition(o *core.Op) bool { return o.Delete && o.IfSeq == 0 }
+
+// mainOps returns the writes of a record that say what it is about.
+func mainOps(r *core.Record) []core.Op {
+	all := slices.DeleteFunc(slices.Clone(r.Txn.Ops), func(o core.Op) bool { return isCondition(&o) })
+	main := slices.DeleteFunc(slices.Clone(all), func(o core.Op) bool { return slices.Contains(consequences, o.Kind) })
+	if len(main) == 0 {
+		return all
+	}
+	return main
+}
+
+// changeOf compares a write with the former value of its object.
+func (h history) changeOf(seq uint64, o *core.Op) change {
+	before, err := h.valueBefore(seq, o)
+	was, is := attributesOf(before), attributesOf(o.Value)
+	c := change{object: nameOf(o, was, is), action: changed}
+	switch {
+	case o.Delete:
+		c.action = deleted
+	case err != nil:
+		c.action = written
+	case before == nil:
+		c.action = created
+	case o.Kind != core.KindSecretValue:
+		c.diff = compare(was, is)
+	}
+
+	if o.Kind == core.KindService && is["deleting"] != was["deleting"] && !o.Delete {
+		c.action, c.diff = deleted, nil
+	}
+	return c
+}
+
+// valueBefore returns the value that a write has replaced; nil: there was none.
+func (h history) valueBefore(seq uint64, o *core.Op) ([]byte, error) {
+	if o.IfSeq == 0 || seq == 1 {
+		return nil, nil
+	}
+	if o.IfSeq == core.AnySeq {
+		return h.api.StoredObject(h.ctx, o.Kind, o.ID, seq-1)
+	}
+
+	former, err := h.api.Record(h.ctx, o.IfSeq)
+	if err != nil {
+		return nil, err
+	}
+	for _, op := range former.Txn.Ops {
+		if op.Kind == o.Kind && op.ID == o.ID {
+			return op.Value, nil
+		}
+	}
+	return nil, fmt.Errorf("record %d does not write %s/%s", o.IfSeq, o.Kind, o.ID)
+}
+
+// declaredChanges returns in what the revision that a write gives a service differs from the former one.
+func (h history) declaredChanges(seq uint64, o *core.Op, c *change) ([]core.Diff, error) {
+	i := slices.IndexFunc(c.diff, func(d core.Diff) bool { return d.Path == "revision" })
+	if o.Kind != core.KindService || i < 0 {
+		return nil, nil
+	}
+
+	var revisions [2]core.Revision
+	for n, number := range []string{c.diff[i].Old, c.diff[i].New} {
+		if cmp.Or(number, "0") == "0" {
+			return nil, nil
+		}
+		value, err := h.api.StoredObject(h.ctx, core.KindRevision, o.ID+"/"+number, seq)
+		if err == nil {
+			err = json.Unmarshal(value, &revisions[n])
+		}
+		if err != nil {
+			return nil, fmt.Errorf("read revision %s: %w", number, err)
+		}
+	}
+	return spec.Diff(&revisions[0].Spec, &revisions[1].Spec, nil), nil
+}
+
+// nameOf names an object as its owner does. Only tokens have an id that is no name.
+func nameOf(o *core.Op, was, is map[string]string) string {
+	kind, name := strings.ReplaceAll(string(o.Kind), "_", " "), o.ID
+	if principal := cmp.Or(is["principal"], was["principal"]); o.Kind == core.KindToken && principal != "" {
+		name = strings.TrimPrefix(strings.Trim(principal, `"`), "token:")
+	}
+	if strings.HasSuffix(kind, " "+name) { // there is only one
+		return kind
+	}
+	return kind + " " + table.Abbreviate(name)
+}
+
+// attributesOf returns the values of an object by path. Items of a list that have a name stand under that.
+func attributesOf(object []byte) map[string]string {
+	all := map[string]string{}
+	if len(object) > 0 {
+		addAttributes(all, "", object)
+	}
+	return all
+}
+
+func addAttributes(all map[string]string, path string, value json.RawMessage) {
+	var members map[string]json.RawMessage
+	var items []map[string]json.RawMessage
+	switch {
+	case json.Unmarshal(value, &members) == nil:
+		for name, member := range members {
+			if !slices.Contains(bookkeeping, name) {
+				addAttributes(all, strings.TrimPrefix(path+"."+name, "."), member)
+			}
+		}
+	case json.Unmarshal(value, &items) == nil:
+		for i, item := range items {
+			at := fmt.Sprintf("%s[%d]", path, i)
+			if name := strings.Trim(string(item["name"]), `"`); name != "" {
+				at = path + "." + name
+				delete(item, "name")
+			}
+			text, _ := json.Marshal(item) // it was JSON
+			addAttributes(all, at, text)
+		}
+	default:
+		all[path] = withoutQuotes(string(value))
+	}
+}
+
+// withoutQuotes keeps the quotes only of texts that would not be one word without them.
+func withoutQuotes(value string) string {
+	if word := strings.Trim(value, `"`); word != "" && !strings.ContainsAny(word, ` "\`) {
+		return word
+	}
+	return value
+}
+
+// compare lists changed values before those that come or go, and a revision first.
+func compare(was, is map[string]string) (diff []core.Diff) {
+	both := maps.Clone(was)
+	maps.Copy(both, is)
+	for _, path := range slices.Sorted(maps.Keys(both)) {
+		if was[path] != is[path] {
+			diff = append(diff, core.Diff{Path: path, Old: was[path], New: is[path]})
+		}
+	}
+
+	rank := func(d core.Diff) int {
+		switch {
+		case d.Path == "revision":
+			return 0
+		case d.Old != "" && d.New != "":
+			return 1
+		}
+		return 2
+	}
+	slices.SortStableFunc(diff, func(a, b core.Diff) int { return rank(a) - rank(b) })
+	return diff
+}
