@@ -59,7 +59,7 @@ func TestExportHasEveryField(t *testing.T) {
 	isSet := map[string]bool{ // the cluster sets these, or does not store them
 		"Artifact.Digest": true, "SecretPin.Number": true, "SecretPin.ID": true, "Call.Revision": true,
 		"RouteSpec.Link": true, "Declared.StartWithout": true, "Declared.Upload": true, "Declared.Adopt": true,
-		"Artifact.Parent": true, "Artifact.DerivedSource": true,
+		"Artifact.Parent": true, "Artifact.DerivedSource": true, "Declared.Build": true, "Declared.Built": true,
 	}
 	markFields(reflect.ValueOf(set.Services), isSet)
 	for field, ok := range isSet {

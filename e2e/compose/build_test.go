@@ -97,10 +97,10 @@ func (l *laptop) run(code int, line string, texts ...string) string {
 
 func (s *site) writeBuiltProject() {
 	s.shell("mkdir -p web/cgi-bin api")
-	large := make([]byte, 200<<20)
+	large := make([]byte, 40<<20)
 	_, _ = rand.Read(large) // it never fails
-	s.write("web/a-large-file", string(large[:100<<20]))
-	s.write("web/more", string(large[100<<20:]))
+	s.write("web/a-large-file", string(large[:20<<20]))
+	s.write("web/more", string(large[20<<20:]))
 
 	s.write("web/Dockerfile", webDockerfile)
 	s.write("web/.dockerignore", "*.log\n")
@@ -115,7 +115,7 @@ func (s *site) writeBuiltProject() {
 		git -c user.name=Ann -c user.email=ann@example.com commit -qm first`)
 }
 
-var sentRE = regexp.MustCompile(`uploaded shop-web: sent ([\d.]+) (B|KiB|MiB) of 20\d`)
+var sentRE = regexp.MustCompile(`uploaded shop-web: sent ([\d.]+) (B|KiB|MiB) of 4\d`)
 
 func TestProjectIsBuiltAndReleased(t *testing.T) {
 	soak.Only(t)
@@ -143,7 +143,7 @@ func TestProjectIsBuiltAndReleased(t *testing.T) {
 		s.write("web/index.html", "web "+version)
 		s.write("api/version", version)
 		sent := sentRE.FindStringSubmatch(l.run(0, "apply -yes", "with uncommitted changes"))
-		if size, _ := strconv.ParseFloat(sent[1], 64); sent[2] == "MiB" && size >= 5 {
+		if size, _ := strconv.ParseFloat(sent[1], 64); sent[2] == "MiB" && size >= 2 {
 			t.Errorf("a small change has cost %s MiB", sent[1])
 		}
 		s.wantPage("/", "web "+version)
@@ -220,11 +220,11 @@ func TestDockerfileBecomesAService(t *testing.T) {
 	harness.FailOn(t, err)
 	t.Cleanup(func() { harness.FailOn(t, os.RemoveAll(path)) })
 	s.shell(fmt.Sprintf(`docker -H %s save 127.0.0.1:1/base:1 >../base.tar; cd %s
-		printf '#!/bin/sh\nPATH=/usr/bin:/usr/sbin exec unshare -n podman --root %[2]s/root --runroot %[2]s/run \
-		--storage-driver vfs --cgroup-manager cgroupfs --events-backend none "$@"' >podman; chmod +x podman
-		./podman load -i %s/../base.tar`, l.engine.Endpoint, path, s.dir))
+		printf '#!/bin/sh\nunset CONTAINER_HOST; PATH=/usr/bin:/usr/sbin exec unshare -n podman --root %[2]s/root \
+		--runroot %[2]s/run --storage-driver vfs --cgroup-manager cgroupfs --events-backend none "$@"' >podman
+		chmod +x podman; ./podman load -i %s/../base.tar`, l.engine.Endpoint, path, s.dir))
 	s.write("index.html", "second")
-	l.env = []string{"PATH=" + path, "CONTAINER_HOST="}
+	l.env = []string{"PATH=" + path}
 	l.run(0, "apply -yes", "revision 3 serves")
 	s.wantPage("/", "second")
 }

@@ -29,7 +29,7 @@ variable "wait"   { default = "10m" }
 service "shop" {
   count = var.count
   env   = { BANNER = var.banner }
-  artifact { source = "shop" }
+  artifact { source = "./shop" }
   compute "process" { command = ["./shop", "${port.http}"] }
   resources { memory = var.memory }
   port "http" {}
@@ -84,6 +84,10 @@ var varying = []struct{ pattern, with string }{
 	{`local:\w+`, "local:USER"},
 	{`(/[\w.-]+)+/shop\b`, "DIR/shop"},
 	{`(\S)  +`, "$1  "},
+}
+
+func goldenFile(name string) string {
+	return filepath.Join(harness.Built.Repository, "e2e/guides/testdata/output", name+".txt")
 }
 
 // reader keeps what commands print, by the name of a golden file.
@@ -168,7 +172,7 @@ func TestOutput(t *testing.T) {
 	r.audit()
 
 	for page, text := range r.pages {
-		golden.File(t, "testdata/output/"+page+".txt", text)
+		golden.File(t, goldenFile(page), text)
 	}
 }
 
@@ -254,7 +258,7 @@ func shapeOf(line string) string {
 
 // Each line that a page shows of the commands with golden files has the shape of a line there.
 func TestPagesShowTheOutput(t *testing.T) {
-	files, err := filepath.Glob("testdata/output/*.txt")
+	files, err := filepath.Glob(goldenFile("*"))
 	harness.FailOn(t, err)
 	var shapes []string
 	for _, file := range files {
@@ -271,7 +275,7 @@ func TestPagesShowTheOutput(t *testing.T) {
 		"README.md", "docs/services/deployments.md", "docs/services/scaling.md", "docs/operation/patching.md",
 		"docs/operation/audit.md",
 	} {
-		text, err := os.ReadFile("../../" + page)
+		text, err := os.ReadFile(filepath.Join(harness.Built.Repository, page))
 		harness.FailOn(t, err)
 		blocks := shown.FindAllStringSubmatch(string(text), -1)
 		if len(blocks) == 0 {

@@ -136,6 +136,8 @@ var outerRules = []Rule{
 			// A declaration is validated by the packages that use it.
 			"core/scale", "core/policy", "core/decide/measure", "core/decide/signature", "core/decide/patch",
 			"core/decide/calendar", "core/decide/crontab", "core/internal/filters",
+			// An image is built for the nodes that meet its constraints, and a forwarded port has two alike ends.
+			"core/decide/place", "core/platform/tunnel",
 			// Snapshots are inspected and verified offline, like exports of the log.
 			"core/platform/snapshotfile",
 			// A lost cluster has no API that could read its backup.

@@ -18,6 +18,8 @@ var unused = map[string]string{
 	"it needs an identity provider":        "sign-in",
 	"it needs a Git server that the nodes reach": "delete-source put-source pause-source plan-source resume-source " +
 		"sync-source source-webhook",
+	"it changes nothing but the log, and lasts until it is interrupted": "open-forward",
+
 	"it needs a container engine": "describe-images find-hostnames open-exec exec-input",
 	"it needs a shared backend":   "resume-targets give-up-target accept-target",
 	"it needs a terminal":         "session-input",

@@ -98,7 +98,7 @@ func TestOnlyWarmRevisionsInTheWayEnd(t *testing.T) {
 		}
 
 		for i, warm := range [][3]int{{1, 1, 0}, {1, 0, 0}, {0, 0, 0}} {
-			_, err := w.ops.Scale(w.ctx, ann(), "shop", i+2)
+			_, err := w.ops.Scale(w.ctx, core.VerbServiceScale.By("local:ann", ""), "shop", i+2)
 			w.must(err)
 			w.awaitHealthy("shop", warm[2], i+2)
 			w.awaitHealthy("a", warm[0], 1)

@@ -105,6 +105,7 @@ service "web" {
     number    = 8080
     called_at = 80
     early     = true
+    http      = true
   }
 
   resources {
