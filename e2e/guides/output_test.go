@@ -70,17 +70,18 @@ service "api" {
 // varying replaces what differs between two runs. The first entry removes the lines that depend on the machine's speed.
 var varying = []struct{ pattern, with string }{
 	{`(?m)^(shop/\d: (preparing|waiting:|\d of)|shop   (scanning|ready|rolling)|waiting: |volume db/data: ).*\n`, ""},
+	{`\b[0-9a-f]{8}([0-9a-f]{56})?\b`, "HEX"},
 	{`\d{8}t\d{6}z(-\w{4})?`, "NAME"},
 	{`(\d{4}-\d\d-\d\d[ T])?\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)?`, "TIME"},
 	{`\d+[smh] ago|\(for \d+[smh]\)`, "AGE"},
 	{`\d+d old`, "SOME DAYS old"},
-	{`in 1[34]d`, "in 14d"},
+	{`in \d+d`, "in SOME DAYS"},
 	{`\b(shop|db|api)-[a-z0-9]{8}\b`, "$1-ID"},
-	{`\b[0-9a-f]{8}([0-9a-f]{56})?\b`, "HEX"},
 	{`(?m)^\d+  `, "SEQ  "},
 	{`record \d+`, "record SEQ"},
 	{`(restore db) \w+`, "$1 SNAPSHOT"},
 	{`127\.0\.0\.1:\d+`, "ADDRESS"},
+	{`\b(to node|on node|volume on|snapshot NAME on) [\w.-]+`, "$1 NODE"},
 	{`local:\w+`, "local:USER"},
 	{`(/[\w.-]+)+/shop\b`, "DIR/shop"},
 	{`(\S)  +`, "$1  "},
@@ -101,8 +102,9 @@ type reader struct {
 func (r *reader) run(code int, line string) string {
 	r.Helper()
 	got, out := r.Instar(strings.Fields(strings.Replace(line, "shop.hcl", r.dir+"/shop.hcl", 1))...)
+	r.Logf("instar %s\n%s", line, out)
 	if got != code {
-		r.Fatalf("instar %s: exit code %d, want %d:\n%s", line, got, code, out)
+		r.Fatalf("exit code %d, want %d", got, code)
 	}
 	return out
 }
@@ -195,6 +197,7 @@ func (r *reader) release() {
 	r.run(0, "wait shop")
 
 	r.typeHint(r.run(1, "apply -yes shop.hcl -var path=/missing -var wait=5s"), "more: ", 0)
+	r.typeHint(r.run(0, "status"), "details: ", 0)
 	r.run(0, "service retire shop -wait")
 }
 
@@ -205,7 +208,7 @@ func (r *reader) patch() {
 	r.read("vulnerabilities", 0, "vulnerabilities -service shop")
 
 	r.buildShop("3.0.2")
-	r.read("patch-run", 0, "patch run CVE-2026-1 -yes")
+	r.MustContain(r.read("patch-run", 0, "patch run CVE-2026-1 -yes"), "instar patch report CVE-2026-1")
 	r.AwaitOutput("no open vulnerabilities", "vulnerabilities", "-service", "shop")
 	r.read("vulnerabilities", 0, "vulnerabilities -service shop")
 	r.read("patch-run", 1, "patch run CVE-2026-1 -yes")
@@ -252,7 +255,7 @@ func (r *reader) audit() {
 // shapeOf leaves out what an example in the manual may choose: names, numbers and paths.
 func shapeOf(line string) string {
 	line = normalize(strings.TrimSpace(line))
-	line = regexp.MustCompile(`"[^"]*"|CVE-[\d-]+|\b(shop|api|high|critical)\b`).ReplaceAllString(line, "X")
+	line = regexp.MustCompile(`"[^"]*"|CVE-[\d-]+|\b(shop|api|high|critical|instances?)\b`).ReplaceAllString(line, "X")
 	return regexp.MustCompile(`\d+(\.\d+)*`).ReplaceAllString(line, "0")
 }
 

@@ -117,7 +117,8 @@ func (p *player) step(ctx context.Context, s Step) error {
 	default:
 		c, err = p.typeCommand(ctx, s, typed)
 		if err == nil && p.isBadDay {
-			err = errors.Join(p.judgeDrill(s, c.result), p.followRefusal(ctx, s, c.result))
+			err = errors.Join(p.judgeDrill(s, c.result), p.typeLookingHints(ctx, s, c.result.stderr),
+				p.followRefusal(ctx, s, c.result))
 		}
 	}
 	if err != nil {

@@ -53,13 +53,30 @@ func (c *change) summary() string {
 	}
 
 	first := c.diff[0]
-	verb := ""
-	if first.Old == "" {
-		verb = "+"
-	} else if first.New == "" {
-		verb = "-"
+	path, shared := table.Clean(first.Path), table.Clean(sharedPath(c.diff))
+	switch {
+	case first.Old != "" && first.New != "":
+		return fmt.Sprintf("%s: %s %s", c.object, path, ui.DescribeChange(first))
+	case first.New == "":
+		return fmt.Sprintf("%s: %s is removed", c.object, cmp.Or(shared, path))
+	case shared != "" && shared != path:
+		return fmt.Sprintf("%s: %s is added", c.object, shared)
 	}
-	return fmt.Sprintf("%s: %s%s %s", c.object, verb, table.Clean(first.Path), ui.DescribeChange(first))
+	return fmt.Sprintf("%s: %s is set to %s", c.object, path, ui.DescribeChange(first))
+}
+
+// sharedPath returns the path below which all differences are, if all come or all go.
+func sharedPath(diff []core.Diff) string {
+	shared := diff[0].Path
+	for _, d := range diff {
+		if (d.Old == "") != (diff[0].Old == "") {
+			return ""
+		}
+		for shared != "" && !strings.HasPrefix(d.Path+".", shared+".") {
+			shared = shared[:max(strings.LastIndex(shared, "."), 0)]
+		}
+	}
+	return shared
 }
 
 // history reads former values of objects.

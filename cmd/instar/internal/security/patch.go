@@ -242,7 +242,28 @@ func (u commands) followPatch(
 	if err := u.Show(c, p, func() error { return u.printPatch(&p) }); err != nil {
 		return err
 	}
-	return patchFailure(&p, c.Command.Name == "run" && !c.Bool("detach"))
+	hasRun := c.Command.Name == "run" && !c.Bool("detach")
+	if err := patchFailure(&p, hasRun); err != nil || !hasRun || ui.ForPrograms(c) {
+		return err
+	}
+	u.sayPatched(&p)
+	return nil
+}
+
+// sayPatched ends the output of a patch of services that has succeeded.
+func (u commands) sayPatched(p *core.Patch) {
+	var services []string
+	fixed := p.Vulnerability
+	for i := range p.Steps {
+		if s := &p.Steps[i]; s.State == core.StepPatched && len(s.Fixes) > 0 {
+			services, fixed = append(services, s.Service), cmp.Or(fixed, s.Fixes[0])
+		}
+	}
+
+	if len(services) > 0 {
+		u.SayDone("%s %s patched; for the proof: instar patch report %s\n",
+			english.Some(services, 5), english.Plural(len(services), "is", "are"), table.Clean(fixed))
+	}
 }
 
 // patchFailure returns an error if a step has failed. After a run, it also does if a step was refused, because the
@@ -268,11 +289,16 @@ func patchFailure(p *core.Patch, hasRun bool) error {
 			refused = append(refused, "node "+n.Node)
 		}
 	}
-	if hasRun && len(refused) > 0 {
-		return ui.Failed("not patched: %s", strings.Join(english.Shorten(refused, 5), ", ")).
-			WithHint("instar patch show %s has the reasons", p.ID)
+	if !hasRun || len(refused) == 0 {
+		return nil
 	}
-	return nil
+
+	hint := "remove the cause, and repeat this command"
+	if len(p.Steps) > 0 {
+		hint = "if no fixed artifact is at the source yet, build or push one, and repeat this command"
+	}
+	return ui.Failed("not patched: %s", strings.Join(english.Shorten(refused, 5), ", ")).
+		WithHint("%s; the reasons: instar patch show %s", hint, p.ID)
 }
 
 func stepText(state core.PatchStepState, note string) string {

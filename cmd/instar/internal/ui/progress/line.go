@@ -45,8 +45,6 @@ func describePhase(r *core.Rollout, p *core.Progress) string {
 		return "rolling back: " + why(r)
 	case core.RolloutRolledBack:
 		return "rolled back: " + why(r)
-	case core.RolloutFailed:
-		return "failed: " + why(r)
 	}
 	return r.Phase.String()
 }

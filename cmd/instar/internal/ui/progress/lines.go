@@ -89,6 +89,10 @@ func stepLine(v *core.RolloutView, step, reached core.RolloutPhase, now time.Tim
 
 func stepDetail(v *core.RolloutView, step core.RolloutPhase, now time.Time) string {
 	r, p := &v.Rollout, &v.Progress
+	if hasEnded := r.Phase.Over() && p.Created == 0; hasEnded && step <= core.RolloutVerifying {
+		return "" // the counts are those of now
+	}
+
 	switch step {
 	case core.RolloutProvisioning:
 		return columns(fmt.Sprintf("%d/%d created", p.Created, p.Wanted), strings.Join(p.Nodes, " "))
