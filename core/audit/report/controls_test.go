@@ -10,7 +10,7 @@ import (
 
 // edition is the digest of a page that is made of the same records each time. If it changes, old reports can no longer
 // be computed again: raise Edition, and put the new digest here.
-const edition = "5 b8aed074a26cf585d8d0dbb87a1b0b535a3fe8e3a8e8b9a5c467da96d1b745a4"
+const edition = "6 b8aed074a26cf585d8d0dbb87a1b0b535a3fe8e3a8e8b9a5c467da96d1b745a4"
 
 func TestEdition(t *testing.T) {
 	l := quarter(t, "KEY")

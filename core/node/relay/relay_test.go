@@ -334,3 +334,26 @@ func TestNewEndpointIsNoticedSoon(t *testing.T) {
 		}
 	})
 }
+
+func TestClosedPortIsNotBlamedOnTheRelay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.driver.with(func() { w.driver.downUntil = time.Now().Add(time.Hour) })
+		var e core.Endpoint
+		w.update(func(tx *state.Tx) {
+			join(tx, "n1", "10.0.0.1:4748", "a", "")
+			join(tx, "n2", "10.0.0.2:4748", "b", "10.0.0.2:4749")
+			e = run(tx, "web-1", "n2", "127.0.0.1:21001")
+		})
+		if got := w.reach(e); !strings.HasSuffix(got, "does not accept connections at 127.0.0.1:21001") {
+			t.Errorf("with a relay that answers: %s", got)
+		}
+
+		w.update(func(tx *state.Tx) {
+			state.NodeStatuses.Put(tx, "n2", core.NodeStatus{Format: 1, Node: "n2", State: core.NodeUnreachable})
+		})
+		if got := w.reach(e); !strings.Contains(got, "of node n2 cannot be reached through its relay") {
+			t.Errorf("with a node that does not answer: %s", got)
+		}
+	})
+}

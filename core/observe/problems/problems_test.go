@@ -201,3 +201,22 @@ func TestDocsExplainEachCode(t *testing.T) {
 		}
 	}
 }
+
+func TestKeptInstanceIsNotSaidToBeReplaced(t *testing.T) {
+	for _, isKept := range []bool{false, true} {
+		w := newWorld()
+		w.status.Healthy, w.status.Unhealthy = false, "exit status 1"
+		s, _ := w.start(t)
+		_, err := s.Update(t.Context(), core.VerbServiceApply.By("test", ""), func(tx *state.Tx) error {
+			state.Revisions.Put(tx, "web/1", core.Revision{
+				Format: 1, Service: "web", Number: 1, Spec: core.Spec{Health: []core.HealthCheck{{KeepUnhealthy: isKept}}},
+			})
+			return nil
+		})
+
+		risks := healthRisks(s.View(), w.now)
+		if err != nil || len(risks) != 1 || strings.HasPrefix(risks[0].Next, "replaces") == isKept {
+			t.Errorf("kept %t: %+v, %v", isKept, risks, err)
+		}
+	}
+}
