@@ -35,6 +35,7 @@ func TestREADMEShowsWhatIsRun(t *testing.T) {
 
 	// cluster up needs systemd. TestFromBareMachines of e2e/host runs it from this page.
 	up := commandsOf(readFile(t, root+"docs/start/machines.md"))[0]
+	up = strings.Replace(up, " ops@", " -install-programs ops@", 1) // copies, backups and the address need programs
 	if got, want := commandsOf(readme), []string{up, apply, initRepo, schedule, checkAll}; !slices.Equal(got, want) {
 		t.Errorf("the README has the commands %q, want %q", got, want)
 	}
