@@ -219,7 +219,7 @@ service "shop-web" {
 `
 
 func load(path, text string) (*spec.Sources, hcl.Diagnostics) {
-	if !strings.HasPrefix(text, "# compose.instar.hcl") {
+	if !strings.HasPrefix(strings.TrimSpace(text), "# compose.instar.hcl") {
 		return spec.Load([]string{path})
 	}
 	sources, diags := spec.LoadText("compose.yaml", []byte(converted))
