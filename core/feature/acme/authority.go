@@ -157,5 +157,5 @@ func (a *Authority) displayName() string {
 // isRefusal reports whether the authority has answered with an error.
 func isRefusal(err error) bool {
 	var problem acme.Problem
-	return errors.As(err, &problem)
+	return errors.As(err, &problem) && problem.Status != http.StatusServiceUnavailable
 }

@@ -252,6 +252,9 @@ func (c *controller) recordFailure(ctx context.Context, host string, failure err
 			first, most = refusedFirst, refusedMost
 		}
 		wait := retry.Delay(first, most, known.Failures+1)
+		if !isRefusal(failure) && notBefore.After(now) {
+			wait = unreachableFirst // the authority has said when it is back
+		}
 		known.Format, known.Host, known.Challenges = core.Format, host, nil
 		known.Failure, known.FailedAt, known.Failures, known.Again = text, now, known.Failures+1, now.Add(wait)
 		if notBefore.After(known.Again) {
@@ -317,9 +320,8 @@ func (c *controller) updateRenewalTime(ctx context.Context, host string) {
 		next = *info.RetryAfter
 	}
 	isOutside := func(known *core.HostCertificate) bool {
-		window := info.SuggestedWindow
-		return known.Value != 0 && known.Serial == hex.EncodeToString(leaf.SerialNumber.Bytes()) &&
-			(known.Renew.Before(window.Start) || known.Renew.After(window.End))
+		isCurrent := known.Value != 0 && known.Serial == hex.EncodeToString(leaf.SerialNumber.Bytes())
+		return isCurrent && followsAdvice(known.Renew, &info, c.Now())
 	}
 	if known, _ := state.Certificates.Get(c.State.View(), host); !isOutside(&known) {
 		return
@@ -334,6 +336,13 @@ func (c *controller) updateRenewalTime(ctx context.Context, host string) {
 	}); err != nil {
 		c.log.Warn("the time of a renewal cannot be stored", "host", host, "error", err)
 	}
+}
+
+// followsAdvice reports whether a renewal gets the time that the authority suggests. One that is due is never
+// postponed: an operator may have asked for it, because the key has leaked.
+func followsAdvice(planned time.Time, advice *acme.RenewalInfo, now time.Time) bool {
+	window := advice.SuggestedWindow
+	return planned.After(now) && (planned.Before(window.Start) || planned.After(window.End))
 }
 
 // solver publishes the answer to a challenge for the traffic nodes. It implements acmez.Solver and acmez.Waiter.

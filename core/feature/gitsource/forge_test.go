@@ -113,10 +113,16 @@ func TestPlansOnMergeRequests(t *testing.T) {
 	})
 }
 
-// Gitea has no trial merges. The plan of a merge request that is behind must not undo the newer commits of the branch.
+// Gitea has no trial merges, and those of GitHub get stale. The plan of a merge request that is behind must not undo
+// the newer commits of the branch.
 func TestPlanWithoutTrialMerge(t *testing.T) {
-	c := newCluster(t)
-	c.follow("prod", core.SourceSpec{Prune: true, Forge: &core.ForgeSpec{Kind: core.ForgeGitea}})
+	for _, kind := range []core.ForgeKind{core.ForgeGitea, core.ForgeGitHub} {
+		t.Run(string(kind), func(t *testing.T) { planWithoutTrialMerge(newCluster(t), kind) })
+	}
+}
+
+func planWithoutTrialMerge(c *cluster, kind core.ForgeKind) {
+	c.follow("prod", core.SourceSpec{Prune: true, Forge: &core.ForgeSpec{Kind: kind}})
 	base := c.git.Push("first", web("1"))
 	c.git.Git("switch", "-c", "topic")
 	head := c.git.Push("change", web("2"))

@@ -93,7 +93,7 @@ func (p *planner) plan(ctx context.Context, client *forge.Client, request forge.
 	if !was.isDue(key) {
 		return nil
 	}
-	d, merged, err := p.readRequest(ctx, request)
+	d, merged, err := p.readRequest(ctx, client, request)
 	if err != nil {
 		return err
 	}
@@ -126,11 +126,15 @@ func (p *planner) plan(ctx context.Context, client *forge.Client, request forge.
 // readRequest evaluates the result of the merge if it is known, and otherwise the head of the merge request. A source
 // that requires signatures always takes the head, which its author has signed.
 func (p *planner) readRequest(
-	ctx context.Context, request forge.MergeRequest,
+	ctx context.Context, client *forge.Client, request forge.MergeRequest,
 ) (d *declaration, merged bool, err error) {
 	err = p.withRemote(ctx, func(ctx context.Context, remote *git.Remote, branch string) (err error) {
 		if len(p.source.Spec.SignedBy) == 0 {
-			if commit, files := fetchMerge(ctx, remote, request, branch); commit != nil {
+			commit, files, err := fetchMerge(ctx, remote, client, request, branch)
+			if err != nil {
+				return err
+			}
+			if commit != nil {
 				d, err = p.evaluate(ctx, commit, files)
 				merged = !errors.Is(err, git.ErrConflict)
 				if merged {
@@ -151,28 +155,28 @@ func (p *planner) readRequest(
 // fetchMerge returns the forge's trial merge if that is current. Without one, it merges the files if the forge names
 // the common ancestor. The commit is nil if neither is possible.
 func fetchMerge(
-	ctx context.Context, remote *git.Remote, request forge.MergeRequest, branch string,
-) (*git.Commit, tree) {
+	ctx context.Context, remote *git.Remote, client *forge.Client, request forge.MergeRequest, branch string,
+) (*git.Commit, tree, error) {
 	if id := remote.Resolve(request.MergeRef); id != "" {
 		if commit, err := remote.Fetch(ctx, id); err == nil && slices.Contains(commit.Parents(), branch) &&
 			slices.Contains(commit.Parents(), request.Head) {
-			return commit, commit
+			return commit, commit, nil
 		}
 	}
-	if request.Base == "" {
-		return nil, nil
+	base, err := client.MergeBase(ctx, request, branch)
+	if base == "" {
+		return nil, nil, err
 	}
-	commits := map[string]*git.Commit{request.Base: nil, branch: nil, request.Head: nil}
+	commits := map[string]*git.Commit{base: nil, branch: nil, request.Head: nil}
 	for id := range commits {
-		var err error
 		commits[id], err = remote.Fetch(ctx, id)
 		if err != nil {
-			return nil, nil
+			return nil, nil, nil //nolint:nilerr // the head is planned then, and the comment says so
 		}
 	}
 	return commits[request.Head], &git.Merge{
-		Base: commits[request.Base], Ours: commits[branch], Theirs: commits[request.Head],
-	}
+		Base: commits[base], Ours: commits[branch], Theirs: commits[request.Head],
+	}, nil
 }
 
 // review plans a declaration. invalid is why it could not be applied. A merge request that changes nothing gets no new

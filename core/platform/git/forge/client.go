@@ -86,7 +86,7 @@ func (c *Client) call(ctx context.Context, method, path string, fields map[strin
 		return nil, nil, fmt.Errorf("%s: %w", name, err)
 	case response.StatusCode >= http.StatusMultipleChoices:
 		return nil, nil, &Error{
-			Request: name, Status: response.StatusCode, RetryAfter: retryAfter(response), body: string(answer),
+			Request: name, Status: response.StatusCode, RetryAfter: retryAfter(response, answer), body: string(answer),
 		}
 	case len(answer) > 0 && !json.Valid(answer):
 		return nil, nil, fmt.Errorf("%s: the answer is not JSON: check the attribute api", name)
@@ -94,7 +94,7 @@ func (c *Client) call(ctx context.Context, method, path string, fields map[strin
 	return answer, response.Header, nil
 }
 
-func retryAfter(response *http.Response) time.Duration {
+func retryAfter(response *http.Response, body []byte) time.Duration {
 	if seconds, err := strconv.ParseUint(response.Header.Get("Retry-After"), 10, 31); err == nil {
 		return min(time.Duration(seconds)*time.Second, maxRetryAfter)
 	}
@@ -102,7 +102,9 @@ func retryAfter(response *http.Response) time.Duration {
 		response.Header.Get("X-Ratelimit-Remaining") == "0" {
 		return min(max(time.Until(time.Unix(reset, 0)), time.Second), maxRetryAfter)
 	}
-	if response.StatusCode == http.StatusTooManyRequests {
+	// "Rate limits for the REST API" of GitHub: a secondary limit may have only this message, and lasts a minute.
+	isSecondary := response.StatusCode == http.StatusForbidden && bytes.Contains(body, []byte("secondary rate limit"))
+	if isSecondary || response.StatusCode == http.StatusTooManyRequests {
 		return time.Minute
 	}
 	return 0

@@ -9,6 +9,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/instarhq/instar/core"
 )
 
 // MergeRequest is an open merge request, or pull request.
@@ -67,6 +69,29 @@ func (c *Client) MergeRequests(ctx context.Context, branch string) (open []Merge
 		}
 	}
 	return open, err
+}
+
+// MergeBase returns the common ancestor of a merge request and the newest commit of its branch; empty: the forge
+// keeps its trial merges current instead. GitHub does not: "Using the REST API to interact with your Git database".
+func (c *Client) MergeBase(ctx context.Context, request MergeRequest, branch string) (string, error) {
+	if c.Spec.Kind != core.ForgeGitHub {
+		return request.Base, nil
+	}
+
+	// Only the first page lists the changed files.
+	answer, _, err := c.call(ctx, http.MethodGet, "/compare/"+branch+"..."+request.Head+"?per_page=1&page=2", nil)
+	if refusal, is := errors.AsType[*Error](err); is && refusal.Status == http.StatusNotFound {
+		return "", nil // they have no common ancestor
+	}
+	if err != nil {
+		return "", err
+	}
+
+	var comparison struct {
+		Base struct{ SHA string } `json:"merge_base_commit"`
+	}
+	err = json.Unmarshal(answer, &comparison)
+	return comparison.Base.SHA, err
 }
 
 // Place is where a status must be to count for a merge request.

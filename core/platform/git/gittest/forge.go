@@ -27,7 +27,7 @@ const pageSize = 2
 type MergeRequest struct {
 	Number       int
 	Head, Target string
-	Base         string // the common ancestor, which only Gitea names
+	Base         string // the common ancestor, which GitLab does not name
 	Fork         bool
 	Pipeline     int // the head pipeline on GitLab; 0: none
 }
@@ -115,6 +115,7 @@ func (f *Forge) register(mux *http.ServeMux) {
 	}
 	handle(http.MethodGet, f.listRequests, gitHub+"/pulls", gitea+"/pulls", gitLab+"/merge_requests")
 	handle(http.MethodGet, f.showRequest, gitLab+"/merge_requests/{on}")
+	handle(http.MethodGet, f.compare, gitHub+"/compare/{on}")
 	handle(http.MethodPost, f.setStatus, gitHub+"/statuses/{on}", gitea+"/statuses/{on}", gitLab+"/statuses/{on}")
 	handle(http.MethodGet, f.listComments, comments...)
 	handle(http.MethodPost, f.addComment, comments...)
@@ -155,6 +156,17 @@ func (f *Forge) listRequests(w http.ResponseWriter, r *http.Request, _ fields) {
 		}
 	}
 	writePage(w, r, all)
+}
+
+// compare answers as docs.github.com/rest/commits/commits#compare-two-commits says.
+func (f *Forge) compare(w http.ResponseWriter, r *http.Request, _ fields) {
+	for _, m := range f.requests {
+		if m.Base != "" && strings.HasSuffix(r.PathValue("on"), "..."+m.Head) {
+			fmt.Fprintf(w, `{"merge_base_commit":{"sha":%q},"commits":[]}`, m.Base)
+			return
+		}
+	}
+	http.Error(w, `{"message":"No common ancestor"}`, http.StatusNotFound)
 }
 
 func (f *Forge) showRequest(w http.ResponseWriter, r *http.Request, _ fields) {
