@@ -41,7 +41,8 @@ func TestHookForRoute53(t *testing.T) {
 
 	got := harness.Execute(t, "env", "-C", t.TempDir(), "unshare", "--net", "sh", "-ec", script)
 	want := `"-one"|"-one","two"|"two"|||no public zone of Route 53 has _acme-challenge.example.org.`
-	if got = strings.ReplaceAll(strings.TrimSpace(got), "\n", "|"); got != want {
+	got = strings.ReplaceAll(strings.TrimSpace(got), "\n", "|")
+	if got != want {
 		t.Errorf("the zone has, step by step:\n%s\nwant:\n%s", got, want)
 	}
 }

@@ -47,13 +47,15 @@ func (s *site) start(ctx context.Context) (err error) {
 		return errors.New("PostgreSQL is missing: install the package postgresql")
 	}
 	s.postgres = filepath.Dir(servers[0])
-	if s.dir, err = node.TempDir(); err != nil {
+	s.dir, err = node.TempDir()
+	if err != nil {
 		return err
 	}
 
 	var api, database, sshd int
 	for _, port := range []*int{&api, &database, &sshd, &s.byInstar, &s.bySSH} {
-		if *port, err = node.FreePort(); err != nil {
+		*port, err = node.FreePort()
+		if err != nil {
 			return err
 		}
 	}

@@ -102,7 +102,8 @@ func (b *builder) decide(ctx context.Context, image *imageBuild, nodes []core.No
 		return false, b.doWithout(image, lack)
 	}
 
-	if image.Architecture, err = findArchitecture(image, nodes); err != nil && b.engine != nil {
+	image.Architecture, err = findArchitecture(image, nodes)
+	if err != nil && b.engine != nil {
 		return false, err
 	}
 	image.built = image.Describe(ctx)

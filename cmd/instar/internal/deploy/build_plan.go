@@ -89,7 +89,8 @@ func (b *builder) findUsers(ctx context.Context, set *core.Set, image *imageBuil
 		}
 
 		user.isWell = v.Service.Revision == v.Service.Active && v.Healthy >= min(1, v.Service.Count)
-		if user.revision, err = b.api.Revision(ctx, v.Service.Name, v.Service.Revision); err != nil {
+		user.revision, err = b.api.Revision(ctx, v.Service.Name, v.Service.Revision)
+		if err != nil {
 			return err
 		}
 	}

@@ -144,7 +144,8 @@ func cutArchive(archive io.Reader, use func(piece []byte) error) error {
 		if err := use(slices.Clip(small)); err != nil {
 			return err
 		}
-		if small = nil; !isEntry {
+		small = nil
+		if !isEntry {
 			return cutStream(archive, use)
 		}
 		if err := cutStream(content, use); err != nil {

@@ -142,7 +142,8 @@ func planChecks(r state.Reader) (checks []restoreCheck) {
 	for service := range state.Services.All(r) {
 		name := state.DeclaredName(r, service)
 		for _, part := range chooseParts(r, latest, service, &core.BackupRestoreRequest{}) {
-			if part.Node = currentNode(r, &part); part.Node != "" {
+			part.Node = currentNode(r, &part)
+			if part.Node != "" {
 				byName[name] = append(byName[name], core.BackupTransfer{BackupPart: part})
 			}
 		}

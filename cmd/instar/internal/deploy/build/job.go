@@ -199,7 +199,8 @@ func (j *Job) readSecrets() (given givenSecrets, _ error) {
 	var pairs []string
 	slices.SortFunc(lines, func(a, b string) int { return len(b) - len(a) })
 	for _, line := range lines {
-		if line = strings.TrimSpace(line); len(line) >= shortestSecret {
+		line = strings.TrimSpace(line)
+		if len(line) >= shortestSecret {
 			pairs = append(pairs, line, "***")
 		}
 	}
