@@ -140,8 +140,8 @@ func TaskRunID(service, task, run string) string {
 // ID is the object's id.
 func (r *TaskRun) ID() string { return TaskRunID(r.Service, r.Task, r.Run) }
 
-// IsConnection reports whether the run is a command in a serving instance or a forwarded port. It has no instance of its
-// own, and lasts as long as its client is connected.
+// IsConnection reports whether the run is a command in a serving instance or a forwarded port. It has no instance of
+// its own, and lasts as long as its client is connected.
 func (r *TaskRun) IsConnection() bool { return r.Exec != nil || r.Forward != nil }
 
 // SessionTask is the task name of interactive sessions. It is not valid for a declared task.

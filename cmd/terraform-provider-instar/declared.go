@@ -106,7 +106,8 @@ func (d *declaration) service(ctx context.Context, api *client.Client, configs t
 			return core.Set{}, nil, fmt.Errorf("%q is an ensemble, and a resource has one service; use `instar apply`", e.Name)
 		}
 		if s := &all.Services[i]; s.Build != nil && s.Name == d.Name.ValueString() {
-			return core.Set{}, nil, fmt.Errorf("%q has a build block, and the provider builds nothing; use `instar apply`", s.Name)
+			return core.Set{}, nil, fmt.Errorf(
+				"%q has a build block, and the provider builds nothing; use `instar apply`", s.Name)
 		}
 	}
 	at := slices.IndexFunc(all.Services, func(s core.Declared) bool { return s.Name == d.Name.ValueString() })

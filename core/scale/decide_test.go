@@ -64,7 +64,8 @@ func TestDecisionsExplainThemselves(t *testing.T) {
 		},
 		{
 			input(requests, now, 6, steadily(731)...), 6, core.BoundTolerance,
-			"6 instances: 731 requests/s ÷ 120 = 6.1, which needs 7, but stays at 6 within 10% of the target; would scale out above 132/s, in " +
+			"6 instances: 731 requests/s ÷ 120 = 6.1, which needs 7, but stays at 6 within 10% of the target; " +
+				"would scale out above 132/s, in " +
 				"below 100/s each",
 		},
 		{

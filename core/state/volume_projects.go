@@ -6,8 +6,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// MayCreateSource reports whether a node creates the directory of a volume if it is missing. That is only for a project,
-// and only for a directory with which the service has never served.
+// MayCreateSource reports whether a node creates the directory of a volume if it is missing. That is only for a
+// project, and only for a directory with which the service has never served.
 func MayCreateSource(r Reader, service string, s *core.Spec, v *core.VolumeSpec) bool {
 	if s.Project == "" || v.MustExist || !HasLevel(r, core.LevelWhole) {
 		return false

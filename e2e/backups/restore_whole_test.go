@@ -251,7 +251,7 @@ func TestSiteStartsAServiceOnlyWithAllItsData(t *testing.T) {
 	mountDisk(t, s.volumes, "mkfs.ext4", "-m0")
 	empty := s.fill(150 << 20)
 
-	restore := append(s.guideCommands()[0], "-config", s.config, "-data-dir", s.Node.DataDir())
+	restore := slices.Concat(s.guideCommands()[0], []string{"-config", s.config, "-data-dir", s.Node.DataDir()})
 	before, after, _ := strings.Cut(s.MustFail(restore...), "restoring the state")
 	s.MustContain(before, "the data of db needs 20", "are free below "+s.volumes)
 	s.MustContain(after, "no room")

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/e2e/harness"
+	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
 )
@@ -186,7 +187,8 @@ func (s *site) queryThroughAForwardedPort() {
 	harness.FailOn(s.T, err)
 
 	psql := filepath.Join(harness.PostgresPrograms(s.T), "psql")
-	if got := s.shell(psql + " -Atc 'select 6 * 7' postgres://web:hunter-db@127.0.0.1:" + port + "/postgres"); got != "42\n" {
+	got := s.shell(psql + " -Atc 'select 6 * 7' postgres://web:hunter-db@127.0.0.1:" + port + "/postgres")
+	if got != "42\n" {
 		s.Errorf("psql prints %q", got)
 	}
 }
@@ -216,7 +218,7 @@ func TestDockerfileBecomesAService(t *testing.T) {
 	s.wantPage("/patched", "yes")
 
 	t.Log("Podman builds, on a machine without docker")
-	path, err := os.MkdirTemp("", "") // Podman refuses a long path
+	path, err := node.TempDir() // Podman refuses a long path
 	harness.FailOn(t, err)
 	t.Cleanup(func() { harness.FailOn(t, os.RemoveAll(path)) })
 	s.shell(fmt.Sprintf(`docker -H %s save 127.0.0.1:1/base:1 >../base.tar; cd %s

@@ -129,13 +129,13 @@ func normalize(out string) string {
 }
 
 // typeHint runs the command that some output has after a text.
-func (r *reader) typeHint(out, after string, code int) string {
+func (r *reader) typeHint(out, after string) string {
 	r.Helper()
 	hint := regexp.MustCompile(regexp.QuoteMeta(after) + "`?instar ([^`\n]+)").FindStringSubmatch(out)
 	if hint == nil {
 		r.Fatalf("no command after %q in:\n%s", after, out)
 	}
-	return r.run(code, hint[1])
+	return r.run(0, hint[1])
 }
 
 func (r *reader) write(name, text string) string {
@@ -189,15 +189,15 @@ func (r *reader) release() {
 		r.Errorf("a plain release prints %d lines:\n%s", lines, out)
 	}
 	r.keep("status", "status", regexp.MustCompile(`(?s)SERVICE.*`).FindString(r.run(0, "status")))
-	r.keep("rollback", "rollback shop", r.typeHint(out, "to return to it: ", 0))
+	r.keep("rollback", "rollback shop", r.typeHint(out, "to return to it: "))
 	r.read("rollback", 0, "rollback shop")
 
 	r.run(0, "apply -yes shop.hcl -var banner=small -var count=1")
-	r.typeHint(r.read("rollback", 0, "rollback shop"), "for the former one: ", 0)
+	r.typeHint(r.read("rollback", 0, "rollback shop"), "for the former one: ")
 	r.run(0, "wait shop")
 
-	r.typeHint(r.run(1, "apply -yes shop.hcl -var path=/missing -var wait=5s"), "more: ", 0)
-	r.typeHint(r.run(0, "status"), "details: ", 0)
+	r.typeHint(r.run(1, "apply -yes shop.hcl -var path=/missing -var wait=5s"), "more: ")
+	r.typeHint(r.run(0, "status"), "details: ")
 	r.run(0, "service retire shop -wait")
 }
 

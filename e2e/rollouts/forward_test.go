@@ -27,7 +27,8 @@ type forwarder struct {
 func startForwarder(t *testing.T, tr *harness.Trio, at int, token string, args ...string) *forwarder {
 	t.Helper()
 	n := tr.Nodes[at]
-	f := &forwarder{Cmd: exec.CommandContext(t.Context(), n.Binary("instar"), append([]string{"port-forward"}, args...)...)}
+	args = append([]string{"port-forward"}, args...)
+	f := &forwarder{Cmd: exec.CommandContext(t.Context(), n.Binary("instar"), args...)}
 	f.Env = append(n.Environment(), "INSTAR_TOKEN="+token)
 	out, err := f.StdoutPipe()
 	harness.FailOn(t, err)
@@ -97,7 +98,8 @@ func TestForwardedPort(t *testing.T) {
 		{"", "22", "it has sql (5432)", 1},
 		{"", "70000:sql", "is not a port", 2},
 	} {
-		if code, out := startForwarder(t, tr, 1, c.token, "db", c.port).end(); code != c.code || !strings.Contains(out, c.says) {
+		code, out := startForwarder(t, tr, 1, c.token, "db", c.port).end()
+		if code != c.code || !strings.Contains(out, c.says) {
 			t.Errorf("exit code %d, want %d and %q:\n%s", code, c.code, c.says, out)
 		}
 	}
@@ -118,7 +120,7 @@ func TestForwardedPort(t *testing.T) {
 	if code, out := f.end(); code != 4 || !strings.Contains(out, "revoked") {
 		t.Errorf("exit code %d:\n%s", code, out)
 	}
-	if _, err := http.ReadResponse(bufio.NewReader(open), nil); err == nil { //nolint:bodyclose // there is none
+	if _, err := http.ReadResponse(bufio.NewReader(open), nil); err == nil {
 		t.Error("the connection has stayed open")
 	}
 
@@ -129,7 +131,9 @@ func TestForwardedPort(t *testing.T) {
 		t.Errorf("exit code %d after an interrupt:\n%s", code, out)
 	}
 
-	for _, want := range []string{"token:eve forwards port sql of db", "may have been revoked", "its client has disconnected"} {
+	for _, want := range []string{
+		"token:eve forwards port sql of db", "may have been revoked", "its client has disconnected",
+	} {
 		tr.Await(t, want, func() bool { return strings.Contains(tr.Must(t, 0, "events"), want) })
 	}
 	if log := tr.Must(t, 0, "audit", "list"); !strings.Contains(log, "session.forward") {

@@ -44,7 +44,8 @@ func (w *world) awaitHealthy(service string, first, second int) core.Service {
 				healthy[inst.Revision]++
 			}
 		}
-		return all == healthy && all == [3]int{0, first, second}
+		want := [3]int{0, first, second}
+		return all == want && healthy == want
 	})
 	svc, _ := state.Services.Get(w.state.View(), service)
 	return svc

@@ -132,7 +132,8 @@ func TestRecordsAtCloudflare(t *testing.T) {
 		if got := api.records["1"]; got != want {
 			t.Errorf("%s: the record is %v, want %v", c.host, got, want)
 		}
-		if err := solver.CleanUp(t.Context(), challenge); err != nil || len(api.records) != 1 || api.records["other"] != other {
+		err := solver.CleanUp(t.Context(), challenge)
+		if err != nil || len(api.records) != 1 || api.records["other"] != other {
 			t.Errorf("%s: %v are left: %v", c.host, api.records, err)
 		}
 	}

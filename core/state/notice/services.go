@@ -68,7 +68,8 @@ func (w *writer) describeRoom(now, before *core.Service, about core.Notice) {
 	}
 	if now.Evicted != nil && before.Evicted == nil {
 		w.add(core.TopicService, notable, about,
-			"the warm revision %d of service %s stops, because instances that serve need its room", now.Evicted.Revision, now.Name)
+			"the warm revision %d of service %s stops, because instances that serve need its room",
+			now.Evicted.Revision, now.Name)
 	}
 }
 

@@ -1,6 +1,6 @@
 // Command forward compares `instar port-forward` with `ssh -L`: run `make bench-forward` as root. Both lead over the
-// loopback interface to one PostgreSQL, instar through its API with TLS. pgbench measures small queries, and psql copies
-// a large result. The two ways take turns, and the medians count.
+// loopback interface to one PostgreSQL, instar through its API with TLS. pgbench measures small queries, and psql
+// copies a large result. The two ways take turns, and the medians count.
 package main
 
 import (

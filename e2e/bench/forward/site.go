@@ -17,7 +17,9 @@ import (
 
 const declaration = `service "db" {
   compute "process" {
-    command = ["sh", "-c", "%[1]s/initdb -D data -U bench --auth=trust --no-sync; exec %[1]s/postgres -D data -p %[2]d -k ''"]
+    command = [
+      "sh", "-c", "%[1]s/initdb -D data -U bench --auth=trust --no-sync; exec %[1]s/postgres -D data -p %[2]d -k ''",
+    ]
     stop_signal = "SIGINT"
   }
   port "sql" { number = %[2]d }

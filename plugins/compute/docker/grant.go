@@ -163,8 +163,8 @@ func (p *plan) grantFiles(host *container.HostConfig, target targetConfig) error
 }
 
 // isTimeZone reports whether a container only reads the time zone of the node, which every service may.
-func (f nodePath) isTimeZone() bool {
-	return f.mode == "ro" && slices.Contains([]string{"/etc/localtime", "/etc/timezone"}, f.source)
+func (n nodePath) isTimeZone() bool {
+	return n.mode == "ro" && slices.Contains([]string{"/etc/localtime", "/etc/timezone"}, n.source)
 }
 
 // checkNodeFile accepts no patterns: a service that can write to a directory could put a link to any file there.

@@ -54,8 +54,9 @@ func (t *target) checkBound() {
 	}
 }
 
-// replacedDirectories names the bound directories and read-only files whose path leads to another one than the container has. A directory
-// that was only moved does not count if the container can write to it: a replacement would start without that data.
+// replacedDirectories names the bound directories and read-only files whose path leads to another one than the
+// container has. A directory that was only moved does not count if the container can write to it: a replacement would
+// start without that data.
 func (t *target) replacedDirectories(c found) (changes []string) {
 	if !c.State.Running || len(c.Mounts) == 0 || !t.isLocal() {
 		return nil

@@ -19,7 +19,8 @@ import (
 var ownPrincipals = []string{"controller", "autoscaler", "patcher", "agent:"}
 
 func isOwnWork(r *core.Record) bool {
-	return slices.ContainsFunc(ownPrincipals, func(own string) bool { return strings.HasPrefix(r.Txn.Meta.Principal, own) })
+	isOwn := func(prefix string) bool { return strings.HasPrefix(r.Txn.Meta.Principal, prefix) }
+	return slices.ContainsFunc(ownPrincipals, isOwn)
 }
 
 func (u commands) printRecords(h history, records []core.Record) error {

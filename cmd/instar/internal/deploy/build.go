@@ -220,7 +220,7 @@ func (b *builder) explainFailure(image *imageBuild, err error) error {
 	}
 
 	text := err.Error()
-	if failure, ok := errors.AsType[*build.Failure](err); ok {
+	if failure, ok := errors.AsType[*build.FailedError](err); ok {
 		text += "; its last lines:\n  " + strings.Join(failure.End, "\n  ")
 	}
 	failed := ui.Failed("the build of %s has failed, and nothing has changed: %s", image.name(), text)

@@ -15,7 +15,8 @@ func TestBuildIsForTheProcessorOfItsNodes(t *testing.T) {
 		}
 	}
 	nodes := []core.Node{
-		node("pi", "arm64", "docker"), node("pc", "amd64", "docker"), node("old", "", "docker"), node("vm", "s390x", "libvirt"),
+		node("pi", "arm64", "docker"), node("pc", "amd64", "docker"), node("old", "", "docker"),
+		node("vm", "s390x", "libvirt"),
 	}
 
 	for names, want := range map[string]string{

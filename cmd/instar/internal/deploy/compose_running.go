@@ -37,8 +37,8 @@ func setReleaseMark(d *core.Declared, mark string) {
 	d.Spec.Env = env
 }
 
-// repeatOneShots lets the one-shot services run again whose dependents a plan releases. It reports whether there are any.
-// Compose runs them with each up, and their input, such as a folder of migrations, is no part of a revision.
+// repeatOneShots lets the one-shot services run again whose dependents a plan releases. It reports whether there are
+// any. Compose runs them with each up, and their input, such as a folder of migrations, is no part of a revision.
 func (p *composeProject) repeatOneShots(set *core.Set, plan *core.Plan) (hasChanged bool) {
 	released := map[string]int{}
 	for _, sp := range plan.Services {

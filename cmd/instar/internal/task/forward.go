@@ -114,7 +114,7 @@ func (f *forwarding) keepOpen(ctx context.Context) error {
 
 		switch {
 		case ctx.Err() != nil:
-			return nil
+			return nil //nolint:nilerr // an interrupt is the usual end
 		case err != nil:
 			return core.Errorf(core.CodeOf(err), "the port is closed: %w", err)
 		}

@@ -58,8 +58,8 @@ func addUnsavedArtifact(r state.Reader, b *core.Backup, digest core.Digest) {
 	}
 }
 
-// describeUnsaved names the first entries of Backup.Unsaved, each once and after a semicolon. Programs of the system are
-// left to `instar cluster check`: a new machine gets them from its distribution.
+// describeUnsaved names the first entries of Backup.Unsaved, each once and after a semicolon. Programs of the system
+// are left to `instar cluster check`: a new machine gets them from its distribution.
 func describeUnsaved(b *core.Backup) (text string) {
 	const most = 5
 	var needs []core.Unsaved

@@ -45,8 +45,8 @@ type Job struct {
 	Architecture string // empty: that of the engine
 }
 
-// Failure is a build that has failed, with its last lines.
-type Failure struct {
+// FailedError is a build that has failed, with its last lines.
+type FailedError struct {
 	error
 	End []string
 }
@@ -118,7 +118,7 @@ func (e *Engine) Build(ctx context.Context, j *Job, say func(string)) error {
 
 	end := passLines(output, secrets.mask, say)
 	if err := <-result; err != nil {
-		return &Failure{fmt.Errorf("%s build: %w", e.program, err), end}
+		return &FailedError{fmt.Errorf("%s build: %w", e.program, err), end}
 	}
 	return checkArchitecture(ctx, j)
 }

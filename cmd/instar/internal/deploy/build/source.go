@@ -60,7 +60,8 @@ func (j *Job) git(ctx context.Context, args ...string) (string, error) {
 }
 
 // digestInputs returns a digest that changes with all that this machine gives the builder, except for secrets. It is
-// the same in another checkout. In doubt it includes a file, because a needless build does less harm than a missing one.
+// the same in another checkout. In doubt it includes a file, because a needless build does less harm than a missing
+// one.
 func (j *Job) digestInputs(ctx context.Context, commit string) (core.Digest, error) {
 	sum := sha256.New()
 	fmt.Fprintf(sum, "%q %q %q %q %q\n", j.Inline, j.Target, j.Args, j.Flags, j.Architecture)
@@ -84,7 +85,7 @@ func (j *Job) digestInputs(ctx context.Context, commit string) (core.Digest, err
 
 	walk := &contextWalk{root: root, commit: commit, ignored: ignored, sum: sum, secrets: j.secretFiles()}
 	err = filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
-		if err = errors.Join(err, ctx.Err()); err != nil {
+		if err := errors.Join(err, ctx.Err()); err != nil {
 			return err
 		}
 		return walk.add(path, entry)

@@ -114,7 +114,7 @@ func (s *service) fetchOfTest() []string {
 	}
 
 	m := fetchRE.FindStringSubmatch(strings.Join(test[1:], " "))
-	if m == nil || strconv.Itoa(s.ports[0].number) != cmp.Or(m[2], "80") {
+	if len(m) < 3 || strconv.Itoa(s.ports[0].number) != cmp.Or(m[2], "80") {
 		return nil
 	}
 	return m
@@ -123,7 +123,8 @@ func (s *service) fetchOfTest() []string {
 // hasHTTPCheck reports whether the node checks a service from outside now. That stays, because its image may lack the
 // program of its test.
 func (c *converter) hasHTTPCheck(s *service) bool {
-	return slices.ContainsFunc(c.Existing[s.name].Health, func(h core.HealthCheck) bool { return h.Type == core.CheckHTTP })
+	isHTTP := func(h core.HealthCheck) bool { return h.Type == core.CheckHTTP }
+	return slices.ContainsFunc(c.Existing[s.name].Health, isHTTP)
 }
 
 func (c *converter) healthBlock(s *service, at key, test []string) *block {
