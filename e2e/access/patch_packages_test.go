@@ -80,8 +80,8 @@ func TestPackagesArePatchedUnderLoad(t *testing.T) {
 	c.Hold(judge.All)
 }
 
-// The revision that a patch has replaced is still warm. No new instance of its blocked artifact starts.
-func TestBlockedWarmRevisionDoesNotGrow(t *testing.T) {
+// No rollback may return to the revision that a patch has replaced.
+func TestBlockedRevisionDoesNotStayWarm(t *testing.T) {
 	soak.Only(t) // it builds the scanner
 	t.Parallel()
 	c, rebuild := newVulnerableShop(t, "keep_previous=1h")
@@ -93,12 +93,8 @@ func TestBlockedWarmRevisionDoesNotGrow(t *testing.T) {
 	rebuild(p.file, fmt.Sprintf(p.text, p.fixed))
 	c.Must("patch", "run", "-yes", "-detach", p.vulnerability)
 	c.Await("the block", func() bool { return strings.Contains(c.Must("vulnerabilities", "blocked"), p.vulnerability) })
-	if svc := c.Service().Service; svc.Previous != 1 {
-		t.Fatalf("no revision is warm: %+v", svc)
-	}
-	c.Must("service", "scale", "shop", "4")
-	c.Await("four instances to serve", func() bool { return len(c.Serving()) == 4 })
-	if all := c.Instances(); len(all) != 4+2 {
-		t.Errorf("%d instances of the blocked artifact exist, want 2", len(all)-4)
+	c.AwaitOutput("no running service is known to have", "vulnerabilities", p.vulnerability)
+	if svc := c.Service().Service; svc.Previous != 0 {
+		t.Errorf("a revision is warm: %+v", svc)
 	}
 }

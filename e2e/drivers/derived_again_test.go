@@ -24,7 +24,7 @@ func TestDerivedImageIsUsedAgain(t *testing.T) {
 	l.run(0, "apply -yes job.hcl")
 	l.write("advisory.json", strings.ReplaceAll(distro.Advisory, "libgreeting", "libother"))
 	l.run(0, "advisories import advisory.json")
-	l.awaitOutput("audit list -object assessment", "assessment/docker")
+	l.awaitOutput("audit list -object assessment", "assessment docker")
 
 	l.write("advisory.json", distro.Advisory)
 	l.run(0, "advisories import advisory.json")

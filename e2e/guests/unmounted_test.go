@@ -29,7 +29,7 @@ func TestDeadlineSaysWhatTheDriverWaitsFor(t *testing.T) {
 
 	out, _ := s.Node.CLI(t.Context(), "apply", "-yes", file)
 	t.Log(out)
-	for _, before := range []string{"provisioning waits for", "0 of 1 instances became healthy"} {
+	for _, before := range []string{"waiting: ", "0 of 1 instances became healthy"} {
 		if !regexp.MustCompile(before + `.*waits for the guest to mount its volumes`).MatchString(out) {
 			t.Errorf("%q has no reason", before)
 		}

@@ -91,8 +91,11 @@ export function ago(time) {
   return h('time', { title: dateTime(time) }, past > -1000 ? `${duration(past)} ago` : `in ${duration(-past)}`);
 }
 
-/** The units of memory, the largest first. */
-const MEMORY_UNITS = [['TiB', 2 ** 40], ['GiB', 2 ** 30], ['GB', 1e9], ['MiB', 2 ** 20], ['MB', 1e6], ['KiB', 2 ** 10], [' bytes', 1]];
+/**
+ * The units of memory, the largest first.
+ * @type {[string, number][]}
+ */
+const MEMORY_UNITS = [['TiB', 2 ** 40], ['GiB', 2 ** 30], ['GB', 1e9], ['MiB', 2 ** 20], ['MB', 1e6], ['KiB', 2 ** 10]];
 
 /**
  * Returns a value of a difference as the client prints it.
@@ -102,8 +105,8 @@ const MEMORY_UNITS = [['TiB', 2 ** 40], ['GiB', 2 ** 30], ['GB', 1e9], ['MiB', 2
 function readable(path, value) {
   const number = Number(value);
   if (path === 'resources.memory' && number > 0) {
-    const [name, size] = MEMORY_UNITS.find((unit) => number % Number(unit[1]) === 0);
-    return `${number / Number(size)}${name}`;
+    const [name, size] = MEMORY_UNITS.find((unit) => number % unit[1] === 0) ?? [' bytes', 1];
+    return `${number / size}${name}`;
   }
   if (path === 'resources.cpu' && number > 0) {
     return number === 1000 ? '1 core' : `${number / 1000} cores`;
