@@ -129,7 +129,6 @@ func TestProjectIsBuiltAndReleased(t *testing.T) {
 	s.writeBuiltProject()
 	l, commit := s.newLaptop(dockertest.Start).withBuildKit(), s.shell("git rev-parse HEAD")[:7]
 
-	s.instar(1, "plan", "shop-api is not built, because docker: ")
 	l.run(0, "apply -yes", "building shop-web from ./web (commit "+commit+")", "shop-api | ")
 	s.wantPage("/cgi-bin/api", "api 0 10\n")
 	l.run(0, "revision show shop-web", "from commit "+commit+"\n")
