@@ -105,7 +105,7 @@ func (s *site) writeBuiltProject() {
 
 	s.write("web/Dockerfile", webDockerfile)
 	s.write("web/.dockerignore", "*.log\n")
-	s.write("web/index.html", "web 0")
+	s.write("web/index.html", "hello from 0")
 	s.write("web/cgi-bin/api", strings.Replace(storyPage, "db/orders", "api/", 1))
 	s.write("api/Dockerfile", apiDockerfile)
 	s.write("api/version", "0")
@@ -140,13 +140,13 @@ func TestProjectIsBuiltAndReleased(t *testing.T) {
 	}
 	customers := harness.StartCustomers(nil, addresses)
 	for _, version := range []string{"1", "22", "333"} {
-		s.write("web/index.html", "web "+version)
+		s.write("web/index.html", "hello from "+version)
 		s.write("api/version", version)
 		sent := sentRE.FindStringSubmatch(l.run(0, "apply -yes", "with uncommitted changes"))
 		if size, _ := strconv.ParseFloat(sent[1], 64); sent[2] == "MiB" && size >= 2 {
 			t.Errorf("a small change has cost %s MiB", sent[1])
 		}
-		s.wantPage("/", "web "+version)
+		s.wantPage("/", "hello from "+version)
 		s.wantPage("/cgi-bin/api", "api "+version+" 10\n")
 	}
 
@@ -157,16 +157,16 @@ func TestProjectIsBuiltAndReleased(t *testing.T) {
 	s.instar(1, "apply -yes", "cannot be built on this machine", "-no-build")
 	s.instar(0, "apply -yes -no-build", "nothing to change")
 
-	s.write("web/index.html", "web 333")
+	s.write("web/index.html", "hello from 333")
 	s.write("api/version", "333")
 	s.write("web/ignored.log", "no part of the context")
 	l.run(0, "plan", "building shop-web")
 	s.instar(0, "plan", "is unchanged since revision 4")
 	s.newLaptop(dockertest.Start).withBuildKit().run(0, "apply -yes", "nothing to change")
-	s.wantPage("/", "web 333")
+	s.wantPage("/", "hello from 333")
 	customers.Leave(t)
 
-	s.instar(0, "audit export -to ../audit")
+	s.instar(0, "audit export ../audit")
 	s.shell("! grep -r hunter-npm ../audit")
 	s.queryThroughAForwardedPort()
 }
