@@ -111,7 +111,9 @@ func (b *builder) decide(ctx context.Context, image *imageBuild, nodes []core.No
 	// Without its cache, an engine would make another image from the same files. With it, it knows best.
 	standsAlone := len(image.bases) == 0 && !image.isBase
 	mayKeep := standsAlone || b.engine == nil
-	if isKept := mayKeep && !isForced; isKept && image.isUnchanged() && !b.hasRunningImage(ctx, image) {
+	isCold := func() bool { return mayKeep && !b.hasRunningImage(ctx, image) }
+	isUncached := func() bool { return isCold() || b.missesCache(ctx, image) }
+	if !isForced && image.isUnchanged() && isUncached() {
 		image.keep()
 		b.say(image, "not built, because %s is unchanged since revision %d; -upload builds it again",
 			shortPath(image.Context), image.users[0].revision.Number)
@@ -143,6 +145,16 @@ func (b *builder) hasRunningImage(ctx context.Context, image *imageBuild) bool {
 
 	_, err := build.FindImage(ctx, string(image.users[0].revision.Spec.Artifact.Origin().Digest))
 	return err == nil
+}
+
+// missesCache reports whether the engine has the running image under its name, and would yet build another one.
+func (b *builder) missesCache(ctx context.Context, image *imageBuild) bool {
+	if b.engine == nil || len(image.bases) > 0 || !b.engine.MissesCache(&image.Job) {
+		return false
+	}
+
+	id, _ := build.FindImage(ctx, image.Tag) // without it, the id is empty
+	return id == string(image.users[0].revision.Spec.Artifact.Origin().Digest)
 }
 
 // doWithout handles an image that this machine cannot build. If an earlier command has built it, its old version must

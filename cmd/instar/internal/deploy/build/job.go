@@ -123,6 +123,15 @@ func (e *Engine) Build(ctx context.Context, j *Job, say func(string)) error {
 	return checkArchitecture(ctx, j)
 }
 
+// MissesCache reports whether each build of a job may make another image. Docker's old builder adds a Dockerfile from
+// outside to the context under a random name, and writes that into the .dockerignore, which a COPY can take.
+func (e *Engine) MissesCache(j *Job) bool {
+	inside, err := filepath.Rel(j.Context, j.dockerfile())
+	_, lacksIgnoreFile := os.Stat(filepath.Join(j.Context, ".dockerignore"))
+	isOutside := j.Inline != "" || err != nil || !filepath.IsLocal(inside)
+	return e.isOld && isOutside && lacksIgnoreFile == nil
+}
+
 func (e *Engine) args(j *Job) []string {
 	args := append(slices.Clone(j.Flags), "--tag", j.Tag)
 	if file := cmp.Or(j.dockerfile(), j.Dockerfile); file != "" {
