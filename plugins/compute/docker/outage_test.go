@@ -90,9 +90,13 @@ func (r *rig) followed(id string) func() []string {
 	var mu sync.Mutex
 	var lines []string
 	ctx, cancel := context.WithCancel(context.Background())
-	r.Cleanup(cancel)
+	ended := make(chan error, 1)
+	r.Cleanup(func() {
+		cancel()
+		r.Logf("following the output has ended with: %v", <-ended)
+	})
 	go func() {
-		_ = r.driver.Logs(ctx, id, sdk.LogOptions{Follow: true}, func(l sdk.LogLine) error {
+		ended <- r.driver.Logs(ctx, id, sdk.LogOptions{Follow: true}, func(l sdk.LogLine) error {
 			mu.Lock()
 			defer mu.Unlock()
 			lines = append(lines, l.Text)
