@@ -17,7 +17,8 @@ func (p *player) typeLookingHints(ctx context.Context, from Step, output string)
 		r := p.instar(ctx, p.sound(p.index(from.Node)), parseStep("admin@n1 instar "+m[1]), p.patience)
 		isQuiet := p.isHealed() && len(p.running) == 0 && !p.hasUnfinished
 		isMissing := isQuiet && r.exit == exitFailed && strings.Contains(r.stderr, "does not exist")
-		if r.exit == exitUsage || isMissing {
+		isMisspelled := r.exit == exitUsage && !strings.Contains(r.stderr, "has no rollout")
+		if isMisspelled || isMissing {
 			return violated("hint", "%s recommends `instar %s`. That exits with %d: %s", from, m[1], r.exit, r.stderr)
 		}
 	}
