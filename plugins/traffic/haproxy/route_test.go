@@ -20,7 +20,6 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -134,7 +133,7 @@ func TestTCP(t *testing.T) {
 	blue, green := b.echoTCP("blue"), b.echoTCP("green")
 	d := b.driver()
 	r := b.route("db", blue)
-	r.Protocol, r.Drain = sdk.ProtocolTCP, 2*time.Second
+	r.Protocol, r.Drain = sdk.ProtocolTCP, time.Hour
 	apply(t, d, r)
 	dial := func(want string) (net.Conn, *bufio.Reader) {
 		conn, err := net.Dial("tcp", r.Listen)
@@ -157,24 +156,30 @@ func TestTCP(t *testing.T) {
 		t.Errorf("in flight after a reload, in the old worker: %+v", e)
 	}
 	r = next(r, pool(2, 1, green))
-	switched := time.Now()
 	apply(t, d, r)
 	second, _ := dial("green")
 	_ = second.Close()
-	isInDrain := func() bool { return time.Since(switched) < r.Drain } // on a slow machine it may be over
-	o := observe(t, d, "db")
-	drains := len(o.Draining) == 1 && o.Draining[0].ID == "i-1-0" && o.Draining[0].InFlight == 1
-	if !drains && isInDrain() {
+	if o := observe(t, d, "db"); len(o.Draining) != 1 || o.Draining[0].ID != "i-1-0" || o.Draining[0].InFlight != 1 {
 		t.Errorf("draining: %+v", o.Draining)
 	}
-	if _, err := io.WriteString(conn, "still there\n"); err != nil && isInDrain() {
+	if _, err := io.WriteString(conn, "still there\n"); err != nil {
 		t.Fatal(err)
 	}
-	if line, err := reader.ReadString('\n'); line != "still there\n" && isInDrain() {
+	if line, err := reader.ReadString('\n'); line != "still there\n" {
 		t.Errorf("the old connection says %q, %v", line, err)
 	}
+	_ = conn.Close()
+
+	// Only a connection that must end gets a short drain, so the speed of the machine decides nothing.
+	r = next(r, pool(2, 1, green))
+	r.Drain = time.Second
+	apply(t, d, r)
+	conn, reader = dial("green")
+	apply(t, d, b.route("third", blue)) // a reload
+	r = next(r, pool(3, 1, blue))
+	apply(t, d, r)
 	_ = conn.SetReadDeadline(time.Now().Add(30 * time.Second))
-	if _, err := reader.ReadString('\n'); err != io.EOF && !errors.Is(err, syscall.ECONNRESET) {
+	if _, err := reader.ReadString('\n'); err != io.EOF {
 		t.Errorf("after the drain deadline the old connection gives %v, want its end", err)
 	}
 	b.await("nothing is draining", func() bool { return len(observe(t, d, "db").Draining) == 0 })
