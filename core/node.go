@@ -31,6 +31,8 @@ type Node struct {
 	Relay string `json:"relay,omitempty"`
 	// Subnets are the IPs of a member with their prefix lengths: "10.0.0.1/24". Since level 10.
 	Subnets []string `json:"subnets,omitempty"`
+	// Direct says where the node has direct ports; zero: unknown. Older members ignore it.
+	Direct DirectNetwork `json:"direct,omitzero"`
 	// Unreached are the nodes whose relay this node cannot reach, with the reason.
 	Unreached map[string]string `json:"unreached,omitempty"`
 	// Scans: a scanner is installed, which makes bills of materials.

@@ -213,6 +213,10 @@ type Port struct {
 	Early bool `json:"early,omitempty"`
 	// HTTP: calls are switched between two requests, although no check and no route shows that. Since level 13.
 	HTTP bool `json:"http,omitempty"`
+	// Direct: the port is at the cluster address of its node, and names lead there through the kernel. Since level 13.
+	Direct bool `json:"direct,omitempty"`
+	// Prefer is that of the links to this port. Since level 13.
+	Prefer Preference `json:"prefer,omitempty"`
 }
 
 // Resources are reserved for one instance, and limit it; 0 means unlimited.
@@ -309,6 +313,8 @@ type RouteSpec struct {
 	Link *Link `json:"link,omitempty"`
 	// Filters are what the route does besides forwarding; nil: nothing. Since level 10.
 	Filters *Filters `json:"filters,omitempty"`
+	// Prefer says which instances of a pool get its requests; empty: all. Since level 13.
+	Prefer Preference `json:"prefer,omitempty"`
 }
 
 // ShowsMaintenance reports whether the route answers with a page while its service is in maintenance.

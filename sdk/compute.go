@@ -99,6 +99,9 @@ type InstanceSpec struct {
 type Port struct {
 	Name   string
 	Number int // 0: the driver chooses
+	// Direct is IP:PORT of this machine. The driver must report it as the address of the port, and connections to it must
+	// keep their source. Number is set, and equals PORT if instances share the network of their node. Only with CapDirect.
+	Direct string `json:",omitempty"`
 }
 
 // Mount is a read-only file for the instance.

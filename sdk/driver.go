@@ -67,6 +67,9 @@ const (
 	// CapBeforeStop: RunHealthCommand also runs the tasks with when = "before_stop", just before Destroy. It gives such a
 	// command all of its timeout, and Destroy works while the command still runs. It needs CapHealthCommand.
 	CapBeforeStop Capability = "before-stop"
+	// CapDirect: Create supports Port.Direct. An instance behind a bridge may report its IP, so that the callers on its
+	// own node need no proxy.
+	CapDirect Capability = "direct"
 	// CapEngineVolumes: Create supports a Volume whose Source is "engine:NAME", a named volume of the container engine.
 	CapEngineVolumes Capability = "engine-volumes"
 	CapHold          Capability = "hold"      // traffic: Hold and Release work
@@ -75,6 +78,7 @@ const (
 	CapTLS           Capability = "tls"       // traffic: terminates TLS
 	CapLatencies     Capability = "latencies" // traffic: the driver is a LatencyCounter
 	CapSticky        Capability = "sticky"    // traffic: Route.Sticky works
+	CapPrefer        Capability = "prefer"    // traffic: Pool.Preferred works
 	CapWrite         Capability = "write"     // metrics: the driver is a MetricsWriter
 	// CapTLSChallenge: the certificate of a route may be the answer to an ACME challenge of the type tls-alpn-01 (RFC
 	// 8737). The driver then uses it only for clients that negotiate the protocol acme-tls/1, and closes their

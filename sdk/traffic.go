@@ -93,6 +93,9 @@ type Pool struct {
 	Weight    int  // share of new requests relative to the other pools; 0: none
 	Preview   bool // reachable with PreviewHeader
 	Endpoints []Endpoint
+	// Preferred has the ids of some Endpoints. The others get requests only while none of these accepts connections. Only
+	// with CapPrefer.
+	Preferred []string `json:",omitempty"`
 }
 
 // Endpoint is one instance of a pool.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/deploy/support"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
 )
@@ -136,10 +137,8 @@ func newerAttributes(s *proposed) []attribute {
 		{core.LevelVerified, "allow_closed or keep_unhealthy", isNew && slices.ContainsFunc(rev.Health, isLenient)},
 		{core.LevelVerified, "local or must_exist", isNew && slices.ContainsFunc(rev.Volumes, describesSource)},
 		{core.LevelWhole, "a task before_stop", isNew && len(rev.StopTasks()) > 0},
-		{
-			core.LevelWhole, "http in a port",
-			isNew && slices.ContainsFunc(rev.Ports, func(p core.Port) bool { return p.HTTP }),
-		},
+		{core.LevelWhole, "http in a port", isNew && support.HasHTTPPort(rev)},
+		{core.LevelWhole, "direct or prefer", isNew && support.HasShortcut(rev)},
 	}
 }
 

@@ -162,9 +162,12 @@ func (s *serviceChecker) placeholders(text string, path ...string) {
 			s.fault("Unknown placeholder",
 				fmt.Sprintf("${%s} does not exist. The placeholder for the address of a service is %s.",
 					name, core.AddressPlaceholder("NAME")), path...)
+		case name == core.NodeAddressValue:
+			s.nodeAddress(path...)
 		case strings.HasPrefix(name, rootInstance+".") && name != rootInstance+".id":
 			s.fault("Unknown placeholder",
-				fmt.Sprintf("${%s} does not exist. The only placeholder of an instance is %s.", name, InstancePlaceholder), path...)
+				fmt.Sprintf("${%s} does not exist. An instance has %s and ${%s}.",
+					name, InstancePlaceholder, core.NodeAddressValue), path...)
 		}
 	}
 }

@@ -110,6 +110,9 @@ func (s *serviceChecker) mountCalls() {
 				"mount", m.Path, "values")
 		}
 		for _, value := range m.Values {
+			if value == core.NodeAddressValue {
+				s.nodeAddress("mount", m.Path, "config")
+			}
 			if port, ok := strings.CutPrefix(value, rootPort+"."); ok && !s.hasPort(port) {
 				s.fault("Unknown port",
 					fmt.Sprintf("The config %q contains %s. %s", m.Config, value, s.unknownPort(port)), "mount", m.Path, "config")

@@ -173,6 +173,8 @@ func (x *exporter) ports() {
 			x.number("number", p.Number, 0)
 			x.number("called_at", p.CalledAt, 0)
 			x.flag("early", p.Early)
+			x.flag("direct", p.Direct)
+			x.text("prefer", string(p.Prefer), "")
 			x.flag("http", p.HTTP)
 		})
 	}

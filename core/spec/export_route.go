@@ -40,6 +40,7 @@ func (x *exporter) route(byHost []*core.RouteSpec, redirectFrom string) {
 	x.text("path", r.Path, "")
 	x.port(r.Port)
 	x.duration("drain", r.Drain, defaultDrain)
+	x.text("prefer", string(r.Prefer), "")
 	if r.Filters != nil {
 		x.filters(r.Filters)
 	}

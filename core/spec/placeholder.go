@@ -44,10 +44,13 @@ func (p *placeholders) values(refs []hcl.Traversal) map[string]cty.Value {
 		secrets[name] = cty.StringVal(marked(core.SecretPlaceholder(name)))
 	}
 	return map[string]cty.Value{
-		rootSecret:   cty.ObjectVal(secrets),
-		rootService:  serviceValues(refs),
-		rootPort:     cty.ObjectVal(ports),
-		rootInstance: cty.ObjectVal(map[string]cty.Value{"id": cty.StringVal(marked(InstancePlaceholder))}),
+		rootSecret:  cty.ObjectVal(secrets),
+		rootService: serviceValues(refs),
+		rootPort:    cty.ObjectVal(ports),
+		rootInstance: cty.ObjectVal(map[string]cty.Value{
+			"id":           cty.StringVal(marked(InstancePlaceholder)),
+			"node_address": cty.StringVal(marked("${" + core.NodeAddressValue + "}")),
+		}),
 	}
 }
 
@@ -123,7 +126,7 @@ func (p *placeholders) has(name string) bool {
 		return serviceValuesIn("${"+name+"}") != nil
 	}
 	port, isPort := strings.CutPrefix(name, rootPort+".")
-	return isPort && slices.Contains(p.ports, port) || name == rootInstance+".id"
+	return isPort && slices.Contains(p.ports, port) || name == rootInstance+".id" || name == core.NodeAddressValue
 }
 
 // readEscapes gives $$${ in an expression the meaning of $${: a literal ${. Declarations use both for values that a

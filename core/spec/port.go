@@ -11,7 +11,7 @@ import (
 )
 
 var portSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
-	{Name: "number"}, {Name: "called_at"}, {Name: "early"}, {Name: "http"},
+	{Name: "number"}, {Name: "called_at"}, {Name: "early"}, {Name: "http"}, {Name: "direct"}, {Name: "prefer"},
 }}
 
 func (s *serviceDecoder) readPorts() {
@@ -20,7 +20,8 @@ func (s *serviceDecoder) readPorts() {
 		s.places.put(block.LabelRanges[0], s.at("port", name, "name")...)
 		s.spec.Ports = append(s.spec.Ports, core.Port{
 			Name: name, Number: int(f.integer("number", 0)), CalledAt: int(f.integer("called_at", 0)),
-			Early: f.flag("early"), HTTP: f.flag("http"),
+			Early: f.flag("early"), HTTP: f.flag("http"), Direct: f.flag("direct"),
+			Prefer: core.Preference(f.text("prefer", "")),
 		})
 		s.ports = append(s.ports, name)
 	})
@@ -60,6 +61,8 @@ func (s *serviceChecker) ports() {
 				p.Name, "number")
 		}
 		numbers[p.Number] = p.Name
+		s.preference(p.Prefer, "port", p.Name, "prefer")
+		s.directPort(p)
 	}
 	s.calledNumbers()
 }
@@ -118,5 +121,9 @@ func (f *flattener) ports(s *core.Spec) {
 		if p.HTTP {
 			f.word("port"+step(p.Name)+".http", "true")
 		}
+		if p.Direct {
+			f.word("port"+step(p.Name)+".direct", "true")
+		}
+		f.word("port"+step(p.Name)+".prefer", string(p.Prefer))
 	}
 }

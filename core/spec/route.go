@@ -28,6 +28,7 @@ var routeSchema = &hcl.BodySchema{
 		{Name: "path"},
 		{Name: "port"},
 		{Name: "drain"},
+		{Name: "prefer"},
 		{Name: "hosts"},
 		{Name: "allow"},
 		{Name: "strip_prefix"},
@@ -70,6 +71,7 @@ func (s *serviceDecoder) routes() {
 			Path:     f.text("path", ""),
 			Port:     s.portOf(f),
 			Drain:    f.duration("drain", defaultDrain, false),
+			Prefer:   core.Preference(f.text("prefer", "")),
 		}
 		redirectFrom := ""
 		if block := f.one("tls"); block != nil {
@@ -193,6 +195,7 @@ func (s *serviceChecker) routeSpec(r *core.RouteSpec) {
 	}
 	s.routeTLS(r, at)
 	s.routeFilters(r, at)
+	s.preference(r.Prefer, at("prefer")...)
 	s.duration("drain", r.Drain, time.Millisecond, 24*time.Hour, at("drain")...)
 	s.config(r.Config, false, at("config")...)
 }
@@ -298,6 +301,7 @@ func (f *flattener) route(at string, r *core.RouteSpec) {
 	}
 	f.filters(at, r.Filters)
 	f.duration(at+".drain", r.Drain)
+	f.word(at+".prefer", string(r.Prefer))
 	f.config(at+".config", r.Config)
 }
 

@@ -135,7 +135,7 @@ func (s *scope) checkReference(ref hcl.Traversal, holders *placeholders) string 
 				"block, in env and in the data of a config.", root)
 		}
 		if root == rootInstance {
-			return checkMember("attribute of instance", root, name, named, []string{"id"}, "")
+			return checkMember("attribute of instance", root, name, named, []string{"id", "node_address"}, "")
 		}
 		return checkMember("port", root, name, named, holders.ports, `Declare it in the service with port %q {}.`)
 	}

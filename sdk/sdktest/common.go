@@ -180,11 +180,11 @@ var (
 			sdk.CapVersions, sdk.CapCheck, sdk.CapCommand, sdk.CapHealthCommand, sdk.CapExpandMounts, sdk.CapTerminal,
 			sdk.CapSecrets, sdk.CapVolumes, sdk.CapEngineVolumes, sdk.CapHosts, sdk.CapFreeze, sdk.CapOrigins,
 			sdk.CapUploads, sdk.CapProcesses, sdk.CapContainers, sdk.CapSandbox,
-			sdk.CapProjects, sdk.CapImages, sdk.CapFindVolumes, sdk.CapExec, sdk.CapBeforeStop,
+			sdk.CapProjects, sdk.CapImages, sdk.CapFindVolumes, sdk.CapExec, sdk.CapBeforeStop, sdk.CapDirect,
 		},
 		sdk.KindTraffic: {
 			sdk.CapTargetRemoval, sdk.CapHold, sdk.CapHTTP, sdk.CapTCP, sdk.CapTLS, sdk.CapTLSChallenge,
-			sdk.CapLatencies, sdk.CapSticky, sdk.CapRouteCheck,
+			sdk.CapLatencies, sdk.CapSticky, sdk.CapRouteCheck, sdk.CapPrefer,
 			sdk.CapWildcardHosts, sdk.CapAllow, sdk.CapRateLimit, sdk.CapRedirect, sdk.CapExactRedirect,
 			sdk.CapMaintenance, sdk.CapBasicAuth,
 			sdk.CapForwardAuth, sdk.CapStripPrefix, sdk.CapHeaders, sdk.CapCompress, sdk.CapPages, sdk.CapProxyProtocol,

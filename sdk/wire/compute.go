@@ -230,7 +230,7 @@ func specToWire(s sdk.InstanceSpec) *driverv1.CreateRequest {
 		Revision: int64(s.Revision), RevisionDigest: s.RevisionDigest,
 		Artifact: artifactToWire(s.Artifact), Config: s.Config, Env: s.Env,
 		Ports: each(s.Ports, func(p sdk.Port) *driverv1.Port {
-			return &driverv1.Port{Name: p.Name, Number: int32(p.Number)}
+			return &driverv1.Port{Name: p.Name, Number: int32(p.Number), Direct: p.Direct}
 		}),
 		Resources: resourcesToWire(s.Resources),
 		Mounts: each(s.Mounts, func(m sdk.Mount) *driverv1.Mount {
@@ -250,7 +250,7 @@ func specFromWire(s *driverv1.CreateRequest) sdk.InstanceSpec {
 		Revision: int(s.GetRevision()), RevisionDigest: s.GetRevisionDigest(),
 		Artifact: artifactFromWire(s.GetArtifact()), Config: jsonFromWire(s.GetConfig()), Env: s.GetEnv(),
 		Ports: each(s.GetPorts(), func(p *driverv1.Port) sdk.Port {
-			return sdk.Port{Name: p.GetName(), Number: int(p.GetNumber())}
+			return sdk.Port{Name: p.GetName(), Number: int(p.GetNumber()), Direct: p.GetDirect()}
 		}),
 		Resources: resourcesFromWire(s.GetResources()),
 		Mounts: each(s.GetMounts(), func(m *driverv1.Mount) sdk.Mount {

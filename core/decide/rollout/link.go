@@ -72,6 +72,7 @@ func LinkRoutes(service string, s *core.Spec, link *core.Link) []core.RouteSpec 
 func linkRoute(name, port string, s *core.Spec, link *core.Link) core.RouteSpec {
 	route := core.RouteSpec{
 		Name: name, Driver: core.LinkDriver, Target: core.LinkTarget, Port: port, Protocol: core.ProtocolTCP, Link: link,
+		Prefer: s.PortNamed(port).Prefer,
 	}
 	config := linkConfig{ResponseTimeout: linkTimeout.String()}
 	if s.SpeaksHTTP(port) {

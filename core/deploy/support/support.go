@@ -30,7 +30,7 @@ func (s *Service) Check(r state.Reader) error {
 			return err
 		}
 	}
-	return cmp.Or(s.checkAnalysis(r), s.checkUsage(r), s.checkSecrets(r))
+	return cmp.Or(s.checkAnalysis(r), s.checkUsage(r), s.checkSecrets(r), s.checkPrefer(r), s.checkDirect(r))
 }
 
 // checkUsage lets a service keep the measures that it has, so that it can still be released. The status names them.

@@ -95,7 +95,7 @@ func (s *Service) Warnings(r state.Reader) (out []string) {
 			}
 		}
 	}
-	return out
+	return append(out, s.directWarnings(r)...)
 }
 
 func carriersOf(r state.Reader, route *core.RouteSpec) (out []target) {

@@ -128,6 +128,9 @@ func (w *worker) createOnce(ctx context.Context) (sdk.Instance, error) {
 	if err := w.checkDesired(ctx); err != nil {
 		return sdk.Instance{}, err
 	}
+	if err := w.addDirectPorts(ctx, &spec); err != nil {
+		return sdk.Instance{}, err
+	}
 	if err := w.addSecrets(ctx, &spec); err != nil {
 		return sdk.Instance{}, err
 	}

@@ -15,6 +15,9 @@ import (
 // have an older driver since, and that would ignore the filters.
 func (c *carrier) applyFiltered(ctx context.Context, driver sdk.Traffic, route *core.Route) error {
 	converted := driverhost.Route(*route)
+	if route.Spec.Prefer == core.PreferNode {
+		c.agent.preferOwn(converted.Pools)
+	}
 	needs := converted.Needs()
 	if len(needs) == 0 {
 		return driver.Apply(ctx, converted)

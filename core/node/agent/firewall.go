@@ -68,7 +68,7 @@ func (a *Agent) watchFirewall(ctx context.Context) {
 }
 
 // readFirewall updates the blocked calls. It runs no program unless instances outside of the node's network namespace
-// have calls.
+// have calls, or processes have direct ports.
 func (a *Agent) readFirewall(ctx context.Context, maxAge time.Duration) {
 	b := &a.blocked
 	b.reading.Lock()
@@ -77,7 +77,7 @@ func (a *Agent) readFirewall(ctx context.Context, maxAge time.Duration) {
 		return
 	}
 	reasons := map[targetKey]string{}
-	if called := a.calledAddresses(); len(called) > 0 {
+	if called, direct := a.calledAddresses(), a.targetsWithDirectPorts(); len(called)+len(direct) > 0 {
 		ctx, cancel := context.WithTimeout(ctx, firewallTimeout)
 		defer cancel()
 		rules, err := firewall.Read(ctx)
@@ -85,6 +85,9 @@ func (a *Agent) readFirewall(ctx context.Context, maxAge time.Duration) {
 		if err != nil {
 			a.log.Debug("cannot read the firewall", "error", err)
 			return
+		}
+		for key := range direct {
+			reasons[key] = a.whyDirectIsBlocked(rules)
 		}
 		for key, addresses := range called {
 			for _, result := range a.judgeCalls(rules, key, addresses) {

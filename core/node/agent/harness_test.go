@@ -17,6 +17,7 @@ import (
 	"github.com/instarhq/instar/core/node/agent"
 	"github.com/instarhq/instar/core/node/output/archive"
 	"github.com/instarhq/instar/core/node/volumes"
+	"github.com/instarhq/instar/core/platform/firewall"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/sdktest"
@@ -413,3 +414,8 @@ func (alone) NameAddress(context.Context, string, string) (netip.Addr, error) {
 
 func (alone) Admit(context.Context, string, *core.Instance) (string, error) { return "", errNotKept }
 func (alone) UpdateSiblings(context.Context) error                          { return errNotKept }
+func (alone) JudgeDirect(*firewall.Rules) firewall.Result                   { return firewall.Result{} }
+
+func (alone) Guard(context.Context, *core.Instance, core.Port) (netip.AddrPort, error) {
+	return netip.AddrPort{}, errNotKept
+}

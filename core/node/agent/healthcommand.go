@@ -71,6 +71,9 @@ func (h *healthCommand) run(
 		return spec, result, sdk.Unsupported("the driver does not run health commands")
 	}
 	spec.Command = check.Command
+	if err := h.worker.addNodeAddress(&spec); err != nil {
+		return spec, result, err
+	}
 	result, err = commander.RunHealthCommand(ctx, spec, check.Timeout.Std())
 	return spec, result, err
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/node/links"
+	"github.com/instarhq/instar/core/platform/firewall"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 )
@@ -25,8 +26,12 @@ type Links interface {
 	NameAddress(ctx context.Context, target, main string) (netip.Addr, error)
 	// Admit prepares the network for an instance that is in a project or calls one, and returns its DNS server, if any.
 	Admit(ctx context.Context, nodeAddress string, inst *core.Instance) (dns string, err error)
-	// UpdateSiblings leads the ports without a link to the instances that serve now.
+	// UpdateSiblings leads direct ports, and those without a link, to the instances that serve now.
 	UpdateSiblings(ctx context.Context) error
+	// Guard chooses the address of a direct port, and closes it to machines outside the cluster.
+	Guard(ctx context.Context, inst *core.Instance, port core.Port) (netip.AddrPort, error)
+	// JudgeDirect tells whether the machine's firewall lets other nodes reach the direct ports.
+	JudgeDirect(rules *firewall.Rules) firewall.Result
 }
 
 const (

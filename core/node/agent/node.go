@@ -23,7 +23,7 @@ func (a *Agent) publishNode(targets []core.Target) {
 	node := core.Node{
 		Format: core.Format, Name: a.cfg.Node, Version: a.cfg.Version, Architecture: runtime.GOARCH,
 		Labels: maps.Clone(a.cfg.Labels), Targets: keepReasons(before.Targets, withoutIsolation(a.blocked.addTo(targets))),
-		Started: a.started, Key: a.cfg.Key, Subnets: a.subnets(),
+		Started: a.started, Key: a.cfg.Key, Subnets: a.subnets(), Direct: a.directNetwork(),
 		API: a.cfg.API, Level: a.cfg.Level, Scans: a.cfg.Scans(), VolumeProblems: a.volumes.Problems(),
 	}
 	node.Transfers = a.cfg.Volumes.Copier != nil && transfer.Check() == nil

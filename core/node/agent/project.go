@@ -30,9 +30,10 @@ func (w *worker) joinProject(ctx context.Context, spec *sdk.InstanceSpec) error 
 	return nil
 }
 
-// leaveProject leads the calls to ports without a link away from the instance. They have no drain that would do it.
+// leaveProject leads the calls to direct ports, and to those without a link, away from the instance. They have no drain
+// that would do it.
 func (w *worker) leaveProject(ctx context.Context) {
-	if w.currentStatus().IP == "" {
+	if w.currentStatus().IP == "" && !w.declaredSpec().HasDirectPort() {
 		return
 	}
 
@@ -41,9 +42,10 @@ func (w *worker) leaveProject(ctx context.Context) {
 	}
 }
 
-// recoverIP reports the address of an instance in a project, if a recovery has adopted it without one.
+// recoverIP reports the address of an instance in a project or with a direct port, if a recovery has adopted it
+// without one.
 func (w *worker) recoverIP(ctx context.Context, spec *core.Spec) {
-	if spec.Project == "" || w.currentStatus().IP != "" {
+	if spec.Project == "" && !spec.HasDirectPort() || w.currentStatus().IP != "" {
 		return
 	}
 

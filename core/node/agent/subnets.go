@@ -19,10 +19,10 @@ func (a *Agent) subnets() []string {
 	return subnet.Own()
 }
 
-// publishSubnets publishes this node if its subnets have changed.
+// publishSubnets publishes this node if its subnets or its address have changed.
 func (a *Agent) publishSubnets() {
 	stored, _ := state.Nodes.Get(a.view(), a.cfg.Node)
-	if !slices.Equal(stored.Subnets, a.subnets()) {
+	if !slices.Equal(stored.Subnets, a.subnets()) || stored.Direct != a.directNetwork() {
 		a.publishNode(a.cfg.Host.Targets())
 	}
 }

@@ -1,9 +1,11 @@
 package artifacts
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"time"
@@ -86,6 +88,13 @@ func (x *Exchange) checkHere(ctx context.Context, service string, spec core.Spec
 	workload, err := driverhost.InstanceSpec("", 0, core.Instance{Service: service}, core.Revision{Spec: spec}, nil)
 	if err != nil {
 		return err
+	}
+	workload.Config = json.RawMessage(core.ReplaceNodeAddress(string(workload.Config), "127.0.0.1"))
+	for i, port := range spec.Ports {
+		if port.Direct {
+			workload.Ports[i].Number = cmp.Or(port.Number, links.FirstDirectPort+i)
+			workload.Ports[i].Direct = fmt.Sprint("127.0.0.1:", workload.Ports[i].Number)
+		}
 	}
 	workload.Hosts = maps.Clone(spec.Names)
 	for name := range workload.Hosts {

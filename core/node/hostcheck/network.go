@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/core/node/links"
+	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/firewall"
 	"github.com/instarhq/instar/sdk"
 )
@@ -151,6 +152,8 @@ func (c *checker) checkFirewall(ctx context.Context) {
 		}
 		c.addVerdict(result, status, "the calls and the DNS of projects in "+b.target+", at "+b.address.String())
 	}
+	c.addVerdict(links.JudgeSavedDirect(rules, filepath.Join(c.DataDir, datadir.Links)), Problem,
+		"the calls of other members to direct ports")
 	c.otherwiseOK("no rule of this machine is in the way")
 }
 

@@ -17,14 +17,40 @@ const (
 	flowGet    = unix.NFNL_SUBSYS_CTNETLINK<<8 | 1
 	flowDelete = unix.NFNL_SUBSYS_CTNETLINK<<8 | 2
 
-	flowOriginal, flowReply = 1, 2
-	tupleIP, tupleProtocol  = 1, 2
-	ipSource, ipDestination = 1, 2
-	protocolNumber          = 1
+	flowOriginal, flowReply        = 1, 2
+	tupleIP, tupleProtocol         = 1, 2
+	ipSource, ipDestination        = 1, 2
+	protocolNumber, protocolSource = 1, 2
 )
 
-// forgetFlows deletes the UDP flows to the addresses of names that do not lead to the current siblings.
-func forgetFlows(siblings map[netip.Addr]netip.Addr) (err error) {
+// flow is a connection that the kernel tracks.
+type flow struct {
+	isUDP   bool
+	called  netip.Addr
+	reached netip.AddrPort // after the translation
+}
+
+func parseFlow(attributes []byte) (f flow) {
+	protocol := attribute(attributes, flowOriginal, tupleProtocol, protocolNumber)
+	f.isUDP = len(protocol) == 1 && protocol[0] == unix.IPPROTO_UDP
+	f.called, _ = netip.AddrFromSlice(attribute(attributes, flowOriginal, tupleIP, ipDestination))
+
+	reached, _ := netip.AddrFromSlice(attribute(attributes, flowReply, tupleIP, ipSource))
+	if port := attribute(attributes, flowReply, tupleProtocol, protocolSource); len(port) == 2 {
+		f.reached = netip.AddrPortFrom(reached, binary.BigEndian.Uint16(port))
+	}
+	return f
+}
+
+// forgetFormerSiblings deletes the UDP flows to the addresses of names that do not lead to the current siblings.
+func forgetFormerSiblings(siblings map[netip.Addr]netip.Addr) error {
+	return forgetFlows(func(f flow) bool {
+		current, isName := siblings[f.called]
+		return f.isUDP && isName && f.reached.Addr() != current
+	})
+}
+
+func forgetFlows(isStale func(flow) bool) (err error) {
 	socket, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_NETFILTER)
 	if err != nil {
 		return err
@@ -33,11 +59,7 @@ func forgetFlows(siblings map[netip.Addr]netip.Addr) (err error) {
 
 	var stale []string
 	err = askConntrack(socket, flowGet, unix.NLM_F_DUMP, "", func(flow []byte) {
-		protocol := attribute(flow, flowOriginal, tupleProtocol, protocolNumber)
-		called, _ := netip.AddrFromSlice(attribute(flow, flowOriginal, tupleIP, ipDestination))
-		reached, _ := netip.AddrFromSlice(attribute(flow, flowReply, tupleIP, ipSource))
-		isUDP := len(protocol) == 1 && protocol[0] == unix.IPPROTO_UDP
-		if current, isName := siblings[called]; isUDP && isName && reached != current {
+		if isStale(parseFlow(flow)) {
 			stale = append(stale, string(flow))
 		}
 	})
@@ -57,13 +79,20 @@ func forgetFlows(siblings map[netip.Addr]netip.Addr) (err error) {
 // askConntrack sends a request about IPv4, and calls each with the attributes of each answer.
 func askConntrack(socket int, kind, flags uint16, attributes string, each func([]byte)) error {
 	family := []byte{unix.AF_INET, unix.NFNETLINK_V0, 0, 0}
+	return askKernel(socket, kind, flags, append(family, attributes...), func(answer []byte) {
+		each(answer[len(family):])
+	})
+}
+
+// askKernel sends a request of netlink, and calls each with each answer.
+func askKernel(socket int, kind, flags uint16, body []byte, each func([]byte)) error {
 	request, err := binary.Append(nil, binary.NativeEndian, unix.NlMsghdr{
-		Len: uint32(unix.SizeofNlMsghdr + len(family) + len(attributes)), Type: kind, Flags: unix.NLM_F_REQUEST | flags,
+		Len: uint32(unix.SizeofNlMsghdr + len(body)), Type: kind, Flags: unix.NLM_F_REQUEST | flags,
 	})
 	if err != nil {
 		return err
 	}
-	if _, err := unix.Write(socket, append(append(request, family...), attributes...)); err != nil {
+	if _, err := unix.Write(socket, append(request, body...)); err != nil {
 		return err
 	}
 
@@ -79,7 +108,7 @@ func askConntrack(socket int, kind, flags uint16, attributes string, each func([
 
 		for _, m := range messages {
 			if m.Header.Type != unix.NLMSG_DONE && m.Header.Type != unix.NLMSG_ERROR {
-				each(m.Data[len(family):])
+				each(m.Data)
 				continue
 			}
 			if code := int32(binary.NativeEndian.Uint32(m.Data)); code < 0 {

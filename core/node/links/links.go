@@ -11,6 +11,7 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"net"
+	"net/netip"
 	"reflect"
 	"slices"
 	"strconv"
@@ -94,12 +95,14 @@ type listeners struct {
 	Siblings  map[string]sibling  `json:"siblings,omitempty"`  // by main link
 	// Table is the node's table for names, at core.LinkTarget. It is saved before the table is written.
 	Table string `json:"table,omitempty"`
+	// Direct is at core.LinkTarget, too.
+	Direct *direct `json:"direct,omitempty"`
 }
 
 // New reads the listeners that were chosen before.
 func New(cfg Config) (*Links, error) {
 	l := &Links{cfg: cfg, saved: map[string]*listeners{}, attempts: map[string]attempt{}}
-	l.table.changed = make(chan struct{}, 1)
+	l.table.changed, l.table.called = make(chan struct{}, 1), map[netip.AddrPort]string{}
 	if err := durable.ReadJSON(cfg.File, &l.saved); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("listeners of the links: %w", err)
 	}
@@ -350,6 +353,9 @@ func (l *Links) freePort(at *listeners, name string, after int) int {
 		for _, r := range other.Resolvers {
 			taken[r.Port] = true
 		}
+	}
+	for number := range cmp.Or(directOf(l.saved), &direct{}).Guards {
+		taken[int(number)] = true
 	}
 	host := at.Host
 	if checkLocal(host) != nil {

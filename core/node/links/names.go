@@ -26,6 +26,7 @@ type table struct {
 	listed  string     // what nft has listed after that
 
 	siblings map[netip.Addr]netip.Addr // the siblingAddresses that all UDP flows follow
+	called   map[netip.AddrPort]string // the instances to which shortcuts have led
 }
 
 // NameAddress returns the address for the names that lead to a main link at a target. When it returns, the kernel
@@ -37,7 +38,13 @@ func (l *Links) NameAddress(ctx context.Context, target, main string) (netip.Add
 	}
 	l.table.mu.Lock()
 	defer l.table.mu.Unlock()
-	return address, l.writeTable(ctx)
+
+	address, err = l.routeName(address, main)
+	if err != nil {
+		return address, err
+	}
+	_, err = l.updateDirect()
+	return address, errors.Join(err, l.writeTable(ctx))
 }
 
 func (l *Links) addressOf(target, main string) (netip.Addr, error) {
@@ -61,12 +68,13 @@ func (l *Links) addressOf(target, main string) (netip.Addr, error) {
 	return address, nil
 }
 
-// keepTable keeps the table while instances of this node have names or projects, until ctx ends. A firewall that loads
-// its rules may remove it at any time.
+// keepTable keeps the table while instances of this node have names, projects or direct ports, until ctx ends. A
+// firewall that loads its rules may remove it at any time.
 func (l *Links) keepTable(ctx context.Context) {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
-	watch := l.cfg.State.Watch(core.KindService, core.KindInstance, core.KindInstanceStatus)
+	watch := l.cfg.State.Watch(core.KindService, core.KindInstance, core.KindInstanceStatus,
+		core.KindRoute, core.KindNode, core.KindMember)
 	defer watch.Stop()
 
 	for update, warned := l.updateTable, false; ; {
@@ -98,11 +106,16 @@ func (l *Links) updateTable(ctx context.Context) error {
 	switch {
 	case name == "":
 		return nil
-	case state.IsFrozen(view), l.hasNames(view), l.hasProjects(): // the restored state may lack instances that run
-		_, err := l.updateSiblings()
-		return errors.Join(err, l.writeTable(ctx))
+	case state.IsFrozen(view), l.hasNames(view), l.hasProjects(), l.hasGuards(): // a restored state may lack instances
+		_, err := l.updateInstances()
+		return errors.Join(err, l.writeTable(ctx), l.forgetEnded())
 	}
-	_, err := nft(ctx, deletion(name))
+
+	l.mu.Lock()
+	hasDirect := directOf(l.saved) != nil
+	l.mu.Unlock()
+	l.table.written = ""
+	err := deleteTables(ctx, name, hasDirect)
 	if err != nil {
 		return err
 	}
@@ -120,7 +133,7 @@ func (l *Links) hasNames(view *state.View) bool {
 }
 
 // writeTable writes the table, unless the kernel has it already. The caller holds table.mu.
-func (l *Links) writeTable(ctx context.Context) error {
+func (l *Links) writeTable(ctx context.Context) (failure error) {
 	name := l.tableName()
 	if name == "" {
 		err := CheckNames(ctx)
@@ -136,12 +149,25 @@ func (l *Links) writeTable(ctx context.Context) error {
 	}
 	l.mu.Lock()
 	wanted, siblings := definition(name, l.saved), siblingAddresses(l.saved)
+	d := directOf(l.saved)
+	isRouted := d != nil && d.IsRouted
 	l.mu.Unlock()
+
 	list := "list table ip " + name + "\n"
+	if d != nil {
+		list += "list table inet " + name + "\n"
+	}
+	if isRouted {
+		defer func() { failure = errors.Join(failure, addNamesRoute()) }() // the guards must not wait for it
+	}
 	if wanted == l.table.written {
 		listed, err := nft(ctx, list)
 		if err == nil && listed == l.table.listed {
 			return nil
+		}
+		if l.hasGuards() && ctx.Err() == nil {
+			l.cfg.Logger.Warn("another program has changed the table, so direct ports may have been open to all machines; "+
+				"avoid `nft flush ruleset`", "table", name)
 		}
 	}
 	l.table.written = ""
@@ -153,7 +179,7 @@ func (l *Links) writeTable(ctx context.Context) error {
 	l.table.listed, _ = nft(ctx, list) // after an error, the next look writes the table again
 
 	if len(siblings) > 0 && !maps.Equal(siblings, l.table.siblings) {
-		if err := forgetFlows(siblings); err != nil {
+		if err := forgetFormerSiblings(siblings); err != nil {
 			l.cfg.Logger.Warn("open UDP sockets may still send to replaced instances", "error", err)
 		}
 	}
@@ -192,10 +218,26 @@ func DeleteTable(ctx context.Context, file string) error {
 	var saved map[string]*listeners
 	err := durable.ReadJSON(file, &saved)
 	if err == nil && tableOf(saved) != "" {
-		_, err = nft(ctx, deletion(tableOf(saved)))
+		for number, g := range cmp.Or(directOf(saved), &direct{}).Guards {
+			if g.isInUse(number) {
+				return fmt.Errorf("the table %s stays, because a program still listens at the direct port %d",
+					tableOf(saved), number)
+			}
+		}
+		err = deleteTables(ctx, tableOf(saved), directOf(saved) != nil)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("delete the table for names: %w", err)
 	}
 	return nil
+}
+
+func deleteTables(ctx context.Context, name string, hasDirect bool) error {
+	_, err := nft(ctx, deletion(name))
+	if err != nil || !hasDirect {
+		return err
+	}
+
+	_, err = nft(ctx, guardDeletion(name))
+	return errors.Join(err, deleteNamesRoute())
 }

@@ -3,6 +3,7 @@ package links
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -19,15 +20,26 @@ type sibling struct {
 	IP     netip.Addr `json:"ip"`
 }
 
-// UpdateSiblings leads the ports without a link to the instances that serve now.
+// UpdateSiblings leads direct ports, and those without a link, to the instances that serve now.
 func (l *Links) UpdateSiblings(ctx context.Context) error {
 	l.table.mu.Lock()
 	defer l.table.mu.Unlock()
-	isChanged, err := l.updateSiblings()
-	if err != nil || !isChanged || l.tableName() == "" {
+	isChanged, err := l.updateInstances()
+	if !isChanged || l.tableName() == "" {
 		return err
 	}
-	return l.writeTable(ctx)
+	return errors.Join(err, l.writeTable(ctx))
+}
+
+// updateInstances saves all that the table says about single instances. The caller holds table.mu.
+func (l *Links) updateInstances() (isChanged bool, _ error) {
+	hasNewSiblings, siblingsErr := l.updateSiblings()
+	if l.tableName() == "" {
+		return hasNewSiblings, siblingsErr
+	}
+
+	hasNewDirect, directErr := l.updateDirect()
+	return hasNewSiblings || hasNewDirect, cmp.Or(siblingsErr, directErr)
 }
 
 // updateSiblings saves the sibling for each link that has a name in a project. The caller holds table.mu.

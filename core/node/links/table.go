@@ -101,14 +101,15 @@ func definition(table string, targets map[string]*listeners) string {
 		for _, link := range slices.Sorted(maps.Keys(at.Ports)) {
 			main, number, ok := core.SplitNumberLink(link)
 			if ok && at.Ports[main] != 0 && isIPv4(at.Host) {
-				fmt.Fprintf(rules, "\t\tip daddr %s tcp dport %d dnat to %s:%d\n",
-					nameAddress(target, at.Ports[main]), number, at.Host, at.Ports[link])
+				name := nameAddress(target, at.Ports[main])
+				rules.WriteString(directOf(targets).translations(at, link, name, number))
+				fmt.Fprintf(rules, "\t\tip daddr %s tcp dport %d dnat to %s:%d\n", name, number, at.Host, at.Ports[link])
 			}
 		}
 		rules.WriteString(projectTranslations(target, at))
 	}
 	return deletion(table) + fmt.Sprintf(tableFormat, table, &local, &bridged, loopbackNames, bridgeNames) +
-		isolation(table, targets)
+		isolation(table, targets) + directOf(targets).definition(table)
 }
 
 // projectTranslations returns the rules for DNS, and for the ports that the rules of links have left.

@@ -106,6 +106,7 @@ func (t *target) bridgeGateway(ctx context.Context, podman bool) (string, error)
 	err := t.engine.call(ctx, readTimeout, "inspect network "+name, func(ctx context.Context, api *client.Client) error {
 		found, err := api.NetworkInspect(ctx, name, client.NetworkInspectOptions{})
 		subnets = found.Network.IPAM.Config
+		t.isBridgeDivided.Store(found.Network.Options["com.docker.network.bridge.enable_icc"] == "false")
 		return err
 	})
 	if sdk.CodeOf(err) == sdk.CodeUnavailable || ctx.Err() != nil {

@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -81,7 +82,7 @@ func (t *target) read(ctx context.Context, c found) (sdk.Instance, error) {
 		seen.Exit.Interrupted = !t.hasEndedByItself(ctx, c)
 	}
 	seen.Hostname = c.Config.Hostname
-	seen.Addresses, seen.IP = t.addressesOf(c), projectIP(c)
+	seen.Addresses, seen.IP = t.addressesOf(c), cmp.Or(projectIP(c), t.directIP(c))
 	if seen.Addresses == nil && rec.Container == c.ID {
 		seen.Addresses = maps.Clone(rec.Addresses)
 	}
@@ -268,6 +269,10 @@ func (t *target) addressesOf(c found) map[string]string {
 			continue
 		}
 		for _, b := range c.NetworkSettings.Ports[tcpPort(number)] {
+			if direct := c.Config.Labels[directLabel(name)]; direct != "" {
+				addresses[name] = direct
+				break
+			}
 			host := b.HostIP // publish can add bindings at other addresses
 			if host.IsValid() && !host.IsUnspecified() && (addresses[name] == "" || host.String() == address) {
 				addresses[name] = net.JoinHostPort(host.String(), b.HostPort)

@@ -130,6 +130,9 @@ func (t *target) describe(p *plan, settings targetConfig, at endpoint) error {
 			}
 		}
 	}
+	if err := t.publishDirect(p, config, host); err != nil {
+		return err
+	}
 	for _, v := range p.volumes {
 		host.Mounts = append(host.Mounts, mountOf(v))
 	}

@@ -26,6 +26,8 @@ const layoutFormat = 1
 
 // target is one configured target: a state directory and an engine.
 type target struct {
+	isBridgeDivided atomic.Bool // the containers of the default network cannot reach each other
+
 	*shell.Session[*target]
 	name   string
 	node   string

@@ -33,7 +33,7 @@ func (d *Driver) Describe(context.Context) (sdk.Description, error) {
 		Capabilities: []sdk.Capability{
 			sdk.CapLogs, sdk.CapUsage, sdk.CapArtifacts, sdk.CapEvidence, sdk.CapCommand, sdk.CapHealthCommand,
 			sdk.CapExpandMounts, sdk.CapTerminal, sdk.CapSecrets, sdk.CapVolumes, sdk.CapCheck, sdk.CapHosts,
-			sdk.CapFreeze, sdk.CapBeforeStop,
+			sdk.CapFreeze, sdk.CapBeforeStop, sdk.CapDirect,
 			sdk.CapUploads, sdk.CapProcesses, sdk.CapSandbox,
 		},
 		Target: targetSchema, Workload: workloadSchema,

@@ -1,6 +1,7 @@
 package process
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -56,7 +57,7 @@ func (i *instance) describe() sdk.Instance {
 	if len(r.Ports) > 0 {
 		seen.Addresses = make(map[string]string, len(r.Ports))
 		for name, number := range r.Ports {
-			seen.Addresses[name] = net.JoinHostPort(r.Address, strconv.Itoa(number))
+			seen.Addresses[name] = cmp.Or(r.Direct[name], net.JoinHostPort(r.Address, strconv.Itoa(number)))
 		}
 	}
 	return seen

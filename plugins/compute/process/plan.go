@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"os"
 	"path"
 	"path/filepath"
@@ -39,6 +40,10 @@ func (t *target) decideRecord(spec sdk.InstanceSpec, cfg workloadConfig) (_ reco
 		Address: string(t.settings().Address), Resources: spec.Resources, Grace: spec.Grace,
 		StopSignal: int(cfg.StopSignal), LogBytes: cfg.LogBytes,
 	}
+	rec.Direct, err = directAddresses(spec.Ports)
+	if err != nil {
+		return record{}, err
+	}
 	rec.Plan.UID, rec.Plan.GID, rec.OwnUser, err = t.chooseUser(&spec, cfg.User)
 	if err != nil {
 		return record{}, err
@@ -71,6 +76,21 @@ func (c *workloadConfig) read(config json.RawMessage, command []string) error {
 			"%q is not a valid path: it must be relative to the instance's directory, without ..", c.WorkingDir)
 	}
 	return nil
+}
+
+// directAddresses returns the addresses of the direct ports. The program itself listens there.
+func directAddresses(ports []sdk.Port) (map[string]string, error) {
+	addresses := map[string]string{}
+	for _, p := range ports {
+		if p.Direct == "" {
+			continue
+		}
+		if at, err := netip.ParseAddrPort(p.Direct); err != nil || int(at.Port()) != p.Number {
+			return nil, sdk.InvalidConfig("port."+p.Name, "%q is not an IP address with the port %d", p.Direct, p.Number)
+		}
+		addresses[p.Name] = p.Direct
+	}
+	return addresses, nil
 }
 
 // checkPorts refuses privileged ports if the instance cannot listen on them.

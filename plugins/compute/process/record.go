@@ -38,6 +38,8 @@ type record struct {
 	StopSignal     int            `json:"stop_signal"`
 	LogBytes       int64          `json:"log_bytes"`
 	OwnUser        bool           `json:"own_user,omitempty"` // only this instance has the plan's user
+	// Direct has the addresses of the direct ports, by name.
+	Direct map[string]string `json:"direct,omitempty"`
 	// Digests to detect drift.
 	Digest  string         `json:"digest,omitempty"` // of the artifact
 	Tree    string         `json:"tree,omitempty"`   // name of its tree in the store

@@ -208,7 +208,10 @@ type Port struct {
 	// Its name: lower case letters, digits and -. Unique in the request.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// From 1 to 65535; 0: the driver chooses a free port.
-	Number        int32 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	Number int32 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	// IP:PORT of this machine, or empty. The driver reports it as the address of the port, and connections to it keep
+	// their source. number is set, and equals PORT if instances share the network of their node. Only with "direct".
+	Direct        string `protobuf:"bytes,3,opt,name=direct,proto3" json:"direct,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -255,6 +258,13 @@ func (x *Port) GetNumber() int32 {
 		return x.Number
 	}
 	return 0
+}
+
+func (x *Port) GetDirect() string {
+	if x != nil {
+		return x.Direct
+	}
+	return ""
 }
 
 // Mount is a read-only file for the instance.
@@ -3801,10 +3811,11 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\bArtifact\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x1a\n" +
 	"\bchecksum\x18\x02 \x01(\tR\bchecksum\x12\x16\n" +
-	"\x06digest\x18\x03 \x01(\tR\x06digest\"2\n" +
+	"\x06digest\x18\x03 \x01(\tR\x06digest\"J\n" +
 	"\x04Port\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x05R\x06number\"s\n" +
+	"\x06number\x18\x02 \x01(\x05R\x06number\x12\x16\n" +
+	"\x06direct\x18\x03 \x01(\tR\x06direct\"s\n" +
 	"\x05Mount\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x12\n" +

@@ -343,7 +343,7 @@ type DescribeResponse struct {
 	// (CheckWorkload), "versions" (ListVersions), "logs" (Logs), "usage" (Usage), "artifacts"
 	// (ExportArtifact, ImportArtifact), "evidence" (FindEvidence), "command" (CreateRequest.command), "terminal" (Attach),
 	// "secrets" (CreateRequest.secrets, Mount.secret), "volumes" (CreateRequest.volumes), "engine-volumes" (Volume.source),
-	// "before-stop" (RunHealthCommand also runs tasks just before Destroy),
+	// "before-stop" (RunHealthCommand also runs tasks just before Destroy), "direct" (Port.direct),
 	// "health-command" (RunHealthCommand), "expand-mounts" (Mount.expand),
 	// "obstacles" (FindObstacle), "readiness" (Instance.readiness), "recipes" (artifacts lack the software that runs),
 	// "freeze" (Instance.cgroup), "origins" (Evidence.digest of a signature may be that of the file or
@@ -352,7 +352,7 @@ type DescribeResponse struct {
 	// Also "uploads" (Resolve keeps a copy of a file), "processes" (instances see the files of their node),
 	// "containers" (instances are containers on their node), "sandbox" (drills run the driver; Attribute.in_sandbox).
 	// Traffic: "http" and "tcp" (listeners), "tls" (listeners with TLS), "hold" (Hold, Release), "latencies"
-	// (CountLatencies), "route-check" (CheckRoute),
+	// (CountLatencies), "route-check" (CheckRoute), "prefer" (Pool.preferred),
 	// "sticky" (Route.sticky), "wildcard-hosts" (Route.host); for Route.filters "allow", "rate-limit",
 	// "redirect", "exact-redirect", "maintenance", "basic-auth", "forward-auth",
 	// "strip-prefix", "headers", "compress", "pages" and

@@ -410,7 +410,9 @@ type Pool struct {
 	// weight is. If the revision has no pool with preview, they are refused with 404. The driver removes the header.
 	Preview bool `protobuf:"varint,3,opt,name=preview,proto3" json:"preview,omitempty"`
 	// Its instances, with unique ids.
-	Endpoints     []*Endpoint `protobuf:"bytes,4,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
+	Endpoints []*Endpoint `protobuf:"bytes,4,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
+	// The ids of some endpoints. The others get requests only while none of these accepts connections. Only with "prefer".
+	Preferred     []string `protobuf:"bytes,5,rep,name=preferred,proto3" json:"preferred,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -469,6 +471,13 @@ func (x *Pool) GetPreview() bool {
 func (x *Pool) GetEndpoints() []*Endpoint {
 	if x != nil {
 		return x.Endpoints
+	}
+	return nil
+}
+
+func (x *Pool) GetPreferred() []string {
+	if x != nil {
+		return x.Preferred
 	}
 	return nil
 }
@@ -1780,12 +1789,13 @@ const file_instar_driver_v1_traffic_proto_rawDesc = "" +
 	"\amax_age\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06maxAge\"K\n" +
 	"\x03TLS\x12)\n" +
 	"\x10certificate_file\x18\x01 \x01(\tR\x0fcertificateFile\x12\x19\n" +
-	"\bkey_file\x18\x02 \x01(\tR\akeyFile\"\x8e\x01\n" +
+	"\bkey_file\x18\x02 \x01(\tR\akeyFile\"\xac\x01\n" +
 	"\x04Pool\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x03R\brevision\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\x03R\x06weight\x12\x18\n" +
 	"\apreview\x18\x03 \x01(\bR\apreview\x128\n" +
-	"\tendpoints\x18\x04 \x03(\v2\x1a.instar.driver.v1.EndpointR\tendpoints\"4\n" +
+	"\tendpoints\x18\x04 \x03(\v2\x1a.instar.driver.v1.EndpointR\tendpoints\x12\x1c\n" +
+	"\tpreferred\x18\x05 \x03(\tR\tpreferred\"4\n" +
 	"\bEndpoint\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\"\xa4\x01\n" +

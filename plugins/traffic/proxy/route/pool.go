@@ -21,14 +21,28 @@ type pool struct {
 	weight    int
 	preview   bool
 	endpoints []*Endpoint
+	preferred *pool // some of the endpoints, or nil
 
 	current int // of smooth weighted round robin
 	next    int // where the search for an endpoint begins
 }
 
+func (p *pool) prefer(e *Endpoint) {
+	if p.preferred == nil {
+		p.preferred = &pool{}
+	}
+	p.preferred.endpoints = append(p.preferred.endpoints, e)
+}
+
 // choose returns an endpoint that the flight has not tried, or nil. desperate: endpoints that are down may be chosen,
 // too.
 func (p *pool) choose(f *Flight, balance Balance, desperate bool) *Endpoint {
+	if p.preferred != nil {
+		if e := p.preferred.choose(f, balance, false); e != nil {
+			return e
+		}
+	}
+
 	var best *Endpoint
 	n := len(p.endpoints)
 	at := 0

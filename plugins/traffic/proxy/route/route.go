@@ -1,6 +1,7 @@
 package route
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -68,6 +69,9 @@ func (r *Route) Apply(spec sdk.Route, options *Options) {
 			ep := r.addEndpoint(old, e)
 			r.setServing(ep, p.Weight > 0, drainOf(spec.Drain))
 			np.endpoints = append(np.endpoints, ep)
+			if slices.Contains(p.Preferred, e.ID) {
+				np.prefer(ep)
+			}
 		}
 		r.pools, own.HasPreview = append(r.pools, np), own.HasPreview || p.Preview
 		if np.weight > 0 {
