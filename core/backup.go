@@ -200,6 +200,8 @@ type BackupPart struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// Behind is that of the VolumeSnapshot.
 	Behind bool `json:"behind,omitempty"`
+	// StandsFor are the other members of its ensemble, which a restore gives this data, too. Since level 13.
+	StandsFor []string `json:"stands_for,omitempty"`
 	// Unsaved is what its symbolic links lead to.
 	Unsaved []Unsaved `json:"unsaved,omitempty"`
 }

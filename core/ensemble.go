@@ -20,6 +20,25 @@ type EnsembleSpec struct {
 	Primary []HealthCheck `json:"primary,omitempty"`
 	// AllowTogether lets members share a node if no other one can run them.
 	AllowTogether bool `json:"allow_together,omitempty"`
+	// BackupFrom lets a backup save one member with this role, whose data a restore gives to all. Since level 13.
+	BackupFrom EnsembleRole `json:"backup_from,omitempty"`
+}
+
+// EnsembleRole selects ready members of an ensemble by their primary probes.
+type EnsembleRole string
+
+// The roles of members.
+const (
+	EnsemblePrimary EnsembleRole = "primary"
+	EnsembleStandby EnsembleRole = "standby"
+)
+
+// Text names a member with the role: "the primary", "a standby".
+func (r EnsembleRole) Text() string {
+	if r == EnsemblePrimary {
+		return "the primary"
+	}
+	return "a " + string(r)
 }
 
 // EnsembleMemberName returns the name of the service that is a member of an ensemble: "pg-1". Numbers begin at 1.

@@ -29,6 +29,8 @@ type Instance struct {
 	Run string `json:"run,omitempty"`
 	// AllVolumes is that of its TaskRun. Since level 11.
 	AllVolumes bool `json:"all_volumes,omitempty"`
+	// Joins is the instance whose volumes and user this task has, and with which it ends. Since level 13.
+	Joins string `json:"joins,omitempty"`
 	// Waits: the node prepares what the instance needs, but does not start it yet, because others must end first. The
 	// leader ends that; Started is when it did. Since level 5.
 	Waits   bool      `json:"waits,omitempty"`
@@ -42,8 +44,8 @@ type Instance struct {
 }
 
 // RunsBeside reports whether it is a task that may run at the same time as the instances of its service. Then it lacks
-// the volumes that only one instance may use.
-func (i *Instance) RunsBeside() bool { return i.Run != "" && !i.AllVolumes }
+// the volumes that only one instance may use. A task that joins an instance counts as a part of that one.
+func (i *Instance) RunsBeside() bool { return i.Run != "" && !i.AllVolumes && i.Joins == "" }
 
 // Begun returns when the instance's time to become healthy began.
 func (i *Instance) Begun() time.Time {

@@ -26,6 +26,13 @@ type TaskSpec struct {
 	Command  []string    `json:"command,omitempty"` // empty: the command of the instances
 	Timeout  Duration    `json:"timeout"`           // of one attempt; default 1h
 	Retries  int         `json:"retries,omitempty"` // further attempts after a failure or interruption
+	// On makes it run once for an ensemble, with the volumes and the user of a running member. Since level 13.
+	On EnsembleRole `json:"on,omitempty"`
+}
+
+// EnsembleTasks returns the tasks that run once for an ensemble.
+func (s *Spec) EnsembleTasks() []TaskSpec {
+	return slices.DeleteFunc(slices.Clone(s.Tasks), func(t TaskSpec) bool { return t.On == "" })
 }
 
 // TaskMoment is a moment of a rollout, or of a snapshot of volumes.
@@ -110,6 +117,8 @@ type TaskRun struct {
 	Terminal bool `json:"terminal,omitempty"`
 	// AllVolumes: the session has all volumes of its service, which starts no instance meanwhile. Since level 11.
 	AllVolumes bool `json:"all_volumes,omitempty"`
+	// On is that of its TaskSpec. Service is then the member that was chosen. Since level 13.
+	On EnsembleRole `json:"on,omitempty"`
 	// Exec is set for a command in a serving instance. Its attempt has no instance of its own, and names the node to which
 	// the client is connected. Its input and output are not stored. Since level 11.
 	Exec *Exec `json:"exec,omitempty"`
@@ -154,9 +163,9 @@ type TerminalInput struct {
 	Columns int    `json:"columns,omitempty"`
 }
 
-// Declare copies command, timeout and retries from a declaration.
+// Declare copies command, timeout, retries and role from a declaration.
 func (r *TaskRun) Declare(t *TaskSpec) {
-	r.Command, r.Timeout, r.Retries = t.Command, t.Timeout, t.Retries
+	r.Command, r.Timeout, r.Retries, r.On = t.Command, t.Timeout, t.Retries, t.On
 }
 
 // Attempt returns the newest attempt, or nil.
@@ -258,6 +267,13 @@ func (m TaskMoment) Text() string {
 
 // Text describes when a task runs: "before the switch", "at 0 3 * * * (UTC)".
 func (t *TaskSpec) Text() string {
+	if t.On != "" {
+		return t.timeText() + ", on " + t.On.Text()
+	}
+	return t.timeText()
+}
+
+func (t *TaskSpec) timeText() string {
 	switch {
 	case t.When != "":
 		return t.When.Text()

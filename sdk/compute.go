@@ -124,7 +124,7 @@ type Volume struct {
 	Source   string // the directory, absolute and without symbolic links; with CapEngineVolumes also "engine:NAME"
 	ReadOnly bool
 	// Own makes the instance's user the owner of the directory and its content, if the driver chooses that user. No
-	// other instance uses the directory at the same time.
+	// other instance uses the directory at the same time, except with CapJoinVolumes.
 	Own bool
 	// Managed means that instar has created the directory, so the driver may change its security label. It must not
 	// change that of an operator's directory.

@@ -70,6 +70,9 @@ const (
 	// CapDirect: Create supports Port.Direct. An instance behind a bridge may report its IP, so that the callers on its
 	// own node need no proxy.
 	CapDirect Capability = "direct"
+	// CapJoinVolumes: a task may get the Own volumes of a running instance of its service. It then has the user of that
+	// instance, and the owners of the files stay. It needs CapVolumes.
+	CapJoinVolumes Capability = "join-volumes"
 	// CapEngineVolumes: Create supports a Volume whose Source is "engine:NAME", a named volume of the container engine.
 	CapEngineVolumes Capability = "engine-volumes"
 	CapHold          Capability = "hold"      // traffic: Hold and Release work

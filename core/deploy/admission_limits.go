@@ -136,6 +136,8 @@ func newerAttributes(s *proposed) []attribute {
 		{core.LevelVerified, "limits_only", isNew && rev.LimitsOnly},
 		{core.LevelVerified, "allow_closed or keep_unhealthy", isNew && slices.ContainsFunc(rev.Health, isLenient)},
 		{core.LevelVerified, "local or must_exist", isNew && slices.ContainsFunc(rev.Volumes, describesSource)},
+		{core.LevelWhole, "on in a task", isNew && len(rev.EnsembleTasks()) > 0},
+		{core.LevelWhole, "backup_from", isNew && rev.Ensemble != nil && rev.Ensemble.BackupFrom != ""},
 		{core.LevelWhole, "a task before_stop", isNew && len(rev.StopTasks()) > 0},
 		{core.LevelWhole, "http in a port", isNew && support.HasHTTPPort(rev)},
 		{core.LevelWhole, "direct or prefer", isNew && support.HasShortcut(rev)},

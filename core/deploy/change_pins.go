@@ -5,6 +5,7 @@ import (
 	"maps"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -107,7 +108,7 @@ func changeRevision(r state.Reader, d *core.Declared, sp *core.ServicePlan, to i
 		sp.Count = max(sp.Count, 1) // a revision must run to be verified, and to answer the new revisions of its callers
 	}
 	sp.Strategy, sp.Canary, sp.Analysis, sp.Tasks = d.Spec.Rollout.Strategy, d.Spec.Rollout.Canary,
-		d.Spec.Rollout.Analysis, tasksOf(&d.Spec)
+		d.Spec.Rollout.Analysis, planning.TaskLines(&d.Spec)
 	sp.Replaces, sp.Creates = replacedInstances(r, &svc, to, sp.Count)
 }
 

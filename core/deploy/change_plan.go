@@ -164,7 +164,7 @@ func (e *Engine) planSpec(r state.Reader, d *core.Declared) (core.ServicePlan, e
 	}
 	svc, exists := state.Services.Get(r, d.Name)
 	if !exists {
-		sp.Diff, sp.Tasks = e.diff(nil, &d.Spec), tasksOf(&d.Spec)
+		sp.Diff, sp.Tasks = e.diff(nil, &d.Spec), planning.TaskLines(&d.Spec)
 		return sp, nil
 	}
 	if svc.Deleting {
@@ -201,7 +201,7 @@ func (e *Engine) planSpec(r state.Reader, d *core.Declared) (core.ServicePlan, e
 		old = nil // there is no desired revision: the first rollout has failed
 	}
 	sp.Diff = e.diff(old, &d.Spec)
-	sp.Tasks = tasksOf(&d.Spec)
+	sp.Tasks = planning.TaskLines(&d.Spec)
 	sp.Replaces, sp.Creates = replacedInstances(r, &svc, sp.To, d.Count)
 	sp.MaxSurge, sp.MaxUnavailable = d.Spec.Rollout.MaxSurge, d.Spec.Rollout.MaxUnavailable
 	sp.Canary, sp.Analysis, sp.Approval = d.Spec.Rollout.Canary, d.Spec.Rollout.Analysis, d.Spec.Rollout.Approval

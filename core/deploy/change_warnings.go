@@ -116,15 +116,3 @@ func describeMissingCertificates(r state.Reader, s *core.Spec) (lines []string) 
 	}
 	return lines
 }
-
-// tasksOf lists the tasks that a rollout to a revision runs, with their moments.
-func tasksOf(s *core.Spec) (out []string) {
-	for _, when := range []core.TaskMoment{core.TaskBeforeStart, core.TaskBeforeSwitch, core.TaskAfterSwitch} {
-		for i := range s.Tasks {
-			if t := &s.Tasks[i]; t.When == when {
-				out = append(out, t.Name+" "+when.Text())
-			}
-		}
-	}
-	return out
-}

@@ -13,7 +13,7 @@ import (
 )
 
 var ensembleSchema = &hcl.BodySchema{
-	Attributes: []hcl.AttributeSchema{{Name: "size", Required: true}, {Name: "allow_together"}},
+	Attributes: []hcl.AttributeSchema{{Name: "size", Required: true}, {Name: "allow_together"}, {Name: "backup_from"}},
 	Blocks: []hcl.BlockHeaderSchema{
 		{Type: "ready", LabelNames: []string{"type"}},
 		{Type: "primary", LabelNames: []string{"type"}},
@@ -36,6 +36,8 @@ func (s *serviceDecoder) ensemble() {
 		Name: s.name, Size: int(f.integer("size", 0)), AllowTogether: f.flag("allow_together"),
 		Ready:   s.checks(f.content.Blocks.OfType("ready"), usualProbe, s.at("ensemble", "ready")),
 		Primary: s.checks(f.content.Blocks.OfType("primary"), usualProbe, s.at("ensemble", "primary")),
+
+		BackupFrom: core.EnsembleRole(f.text("backup_from", "")),
 	}
 }
 
@@ -92,6 +94,19 @@ func (s *serviceChecker) ensemble(d *core.Declared) {
 	s.memberVolumes(d)
 	s.probes("ready", e.Ready)
 	s.probes("primary", e.Primary)
+	s.role(e.BackupFrom, "ensemble", "backup_from")
+}
+
+// role checks an attribute that selects a member.
+func (s *serviceChecker) role(role core.EnsembleRole, at ...string) {
+	name, roles := at[len(at)-1], []string{string(core.EnsemblePrimary), string(core.EnsembleStandby)}
+	switch {
+	case role == "":
+	case !slices.Contains(roles, string(role)):
+		s.fault("Unknown role", fmt.Sprintf("%s must be one of %s, not %q.", name, names(roles), role), at...)
+	case s.spec.Ensemble == nil || len(s.spec.Ensemble.Primary) == 0:
+		s.fault("No primary probe", name+" needs an ensemble block with a primary probe, which tells the roles apart.", at...)
+	}
 }
 
 func (s *serviceChecker) memberVolumes(d *core.Declared) {
@@ -155,6 +170,7 @@ func (f *flattener) ensemble(s *core.Spec) {
 	f.word("ensemble.name", e.Name)
 	f.number("ensemble.size", int64(e.Size))
 	f.word("ensemble.allow_together", when(e.AllowTogether, "true"))
+	f.word("ensemble.backup_from", string(e.BackupFrom))
 	for i := range e.Ready {
 		f.healthCheck(fmt.Sprintf("ensemble.ready[%d]", i), &e.Ready[i])
 	}
@@ -172,6 +188,7 @@ func (x *exporter) ensemble() {
 	x.block("ensemble", "", func() {
 		x.number("size", e.Size, 0)
 		x.flag("allow_together", e.AllowTogether)
+		x.text("backup_from", string(e.BackupFrom), "")
 		x.checks("ready", e.Ready, usualProbe)
 		x.checks("primary", e.Primary, usualProbe)
 	})

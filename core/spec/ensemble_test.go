@@ -55,6 +55,18 @@ func TestEnsembleBecomesItsMembers(t *testing.T) {
 
 func TestOddEnsembles(t *testing.T) {
 	for _, c := range []struct{ old, with, want string }{
+		{"size = 3", "size = 3\nbackup_from = \"any\"", "Error: Unknown role"},
+		{"size = 3", "size = 3\nbackup_from = \"standby\"", "Error: No primary probe"},
+		{`depends_on = ["pg"]`, "task \"t\" {\non = \"primary\"\ncommand = [\"x\"]\n}", "Error: No primary probe"},
+		{
+			"ensemble {", "task \"t\" {\non = \"primary\"\nschedule = \"@daily\"\n}\nensemble {\nprimary \"tcp\" {}",
+			"Error: Missing command",
+		},
+		{
+			"ensemble {",
+			"task \"t\" {\non = \"primary\"\nwhen = \"drill\"\ncommand = [\"x\"]\n}\nensemble {\nprimary \"tcp\" {}",
+			"Error: Both on and when",
+		},
 		{"size = 3", "size = 1", "Error: Out of range"},
 		{"size = 3", "size = -1", "Error: Out of range"},
 		{"size = 3", "size = 1000000000", "Error: Out of range"},

@@ -299,6 +299,7 @@ func (x *exporter) tasks() {
 	for _, t := range x.spec.Tasks {
 		x.block("task", t.Name, func() {
 			x.text("when", string(t.When), "")
+			x.text("on", string(t.On), "")
 			x.text("schedule", t.Schedule, "")
 			x.text("zone", t.Zone, defaultZone)
 			x.text("overlap", string(t.Overlap), string(core.OverlapSkip))

@@ -16,6 +16,7 @@ import (
 
 var taskSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
 	{Name: "when"},
+	{Name: "on"},
 	{Name: "schedule"},
 	{Name: "zone"},
 	{Name: "overlap"},
@@ -47,7 +48,7 @@ func (s *serviceDecoder) tasks() {
 		t := core.TaskSpec{
 			Name: name, When: core.TaskMoment(f.text("when", "")), Schedule: f.text("schedule", ""), Zone: f.text("zone", ""),
 			Overlap: core.TaskOverlap(f.text("overlap", "")), Timeout: f.duration("timeout", defaultTaskTimeout, false),
-			Retries: int(f.integer("retries", 0)),
+			Retries: int(f.integer("retries", 0)), On: core.EnsembleRole(f.text("on", "")),
 		}
 		if attr, ok := f.content.Attributes["command"]; ok {
 			s.places.put(attr.Expr.Range(), s.at("task", name, "command")...)
@@ -118,6 +119,11 @@ func (s *serviceChecker) task(t *core.TaskSpec) {
 	if t.When == core.TaskBeforeStop && t.Retries != 0 {
 		s.fault("Never used", "A task before_stop runs once, within the grace of its instance.", at("retries")...)
 	}
+	s.role(t.On, at("on")...)
+	if t.On != "" && t.When != "" {
+		s.fault("Both on and when", "A task with on runs on a schedule or on request. Each member runs those with when.",
+			at("on")...)
+	}
 	s.taskCommand(t, at("command"))
 	s.duration("timeout", t.Timeout, time.Second, 7*24*time.Hour, at("timeout")...)
 	if t.Retries < 0 || t.Retries > maxRetries {
@@ -127,8 +133,9 @@ func (s *serviceChecker) task(t *core.TaskSpec) {
 }
 
 func (s *serviceChecker) taskCommand(t *core.TaskSpec, at []string) {
+	mayRunProgram := t.Schedule != "" && t.On == ""
 	switch {
-	case len(t.Command) == 0 && t.Schedule == "":
+	case len(t.Command) == 0 && !mayRunProgram:
 		s.fault("Missing command",
 			`A task needs a command, for example command = ["./migrate"]. Without one, it would run the program of `+
 				`the instances, which does not end.`, at...)
@@ -164,6 +171,7 @@ func (f *flattener) tasks(s *core.Spec) {
 		at := "task" + step(t.Name)
 		f.number(at+".order", int64(i+1)) // the order of tasks with the same when
 		f.word(at+".when", string(t.When))
+		f.word(at+".on", string(t.On))
 		f.word(at+".schedule", quoted(t.Schedule))
 		f.word(at+".zone", t.Zone)
 		f.word(at+".overlap", string(t.Overlap))

@@ -71,9 +71,6 @@ func OfNamed[T any](r Reader, table Table[T], name string) iter.Seq2[string, T] 
 	}
 }
 
-// Majority returns the smallest number of members that is more than half of an ensemble.
-func Majority(e *core.EnsembleSpec) int { return e.Size/2 + 1 }
-
 // MembershipOf returns the state of a service in its ensemble; nil: it is no member.
 func MembershipOf(r Reader, service string) *core.Membership {
 	e := EnsembleOf(r, service)

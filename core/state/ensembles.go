@@ -54,6 +54,11 @@ type EnsembleMember struct {
 	NotReady       string // why Ready is false
 }
 
+// Has reports whether the member is ready, and has a role.
+func (m *EnsembleMember) Has(role core.EnsembleRole) bool {
+	return m.Ready && m.Primary == (role == core.EnsemblePrimary)
+}
+
 // EnsembleMembers returns the state of each member of an ensemble. e may be nil.
 func EnsembleMembers(r Reader, e *core.EnsembleSpec) (members []EnsembleMember) {
 	for _, service := range e.Members() {

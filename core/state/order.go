@@ -21,9 +21,11 @@ func SnapshotsInOrder(r Reader, service string) (all []core.VolumeSnapshot) {
 }
 
 // RunsInOrder is SnapshotsInOrder for the runs of a service's tasks.
-func RunsInOrder(r Reader, service string) (all []core.TaskRun) {
-	for _, run := range TaskRuns.By(r, ByService, service) {
-		all = append(all, run)
+func RunsInOrder(r Reader, services ...string) (all []core.TaskRun) {
+	for _, service := range services {
+		for _, run := range TaskRuns.By(r, ByService, service) {
+			all = append(all, run)
+		}
 	}
 	slices.SortStableFunc(all, func(a, b core.TaskRun) int {
 		return cmp.Or(cmp.Compare(TaskRuns.Created(r, a.ID()), TaskRuns.Created(r, b.ID())), a.Created.Compare(b.Created))

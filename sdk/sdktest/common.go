@@ -181,6 +181,7 @@ var (
 			sdk.CapSecrets, sdk.CapVolumes, sdk.CapEngineVolumes, sdk.CapHosts, sdk.CapFreeze, sdk.CapOrigins,
 			sdk.CapUploads, sdk.CapProcesses, sdk.CapContainers, sdk.CapSandbox,
 			sdk.CapProjects, sdk.CapImages, sdk.CapFindVolumes, sdk.CapExec, sdk.CapBeforeStop, sdk.CapDirect,
+			sdk.CapJoinVolumes,
 		},
 		sdk.KindTraffic: {
 			sdk.CapTargetRemoval, sdk.CapHold, sdk.CapHTTP, sdk.CapTCP, sdk.CapTLS, sdk.CapTLSChallenge,

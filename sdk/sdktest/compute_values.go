@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
 var computeValues = []computeCheck{
@@ -86,6 +87,29 @@ var computeValues = []computeCheck{
 			}
 		},
 	},
+	{"volume/joined", "a second instance reads the own volume of a running one, whose owner stays", func(c *computeRun) {
+		c.needsCapability(sdk.CapJoinVolumes)
+		c.needsShows()
+		dir := c.directory("data.txt", "second\n")
+		start := func(config []byte) string {
+			spec := c.spec()
+			spec.Config, spec.Env = config, map[string]string{"CONFORMANCE": "first"}
+			spec.Volumes = []sdk.Volume{{Path: "conformance", Source: dir, Own: true, Managed: true}}
+			return c.create(spec).ID
+		}
+
+		first := start(c.spec().Config)
+		owner := durable.Owner(dir)
+		second := start(c.Shows)
+		c.shows(second, []string{"first", "second"})
+		c.destroy(second)
+		if now := durable.Owner(dir); now != owner {
+			c.Errorf("the owner of the volume has changed from %d to %d", owner, now)
+		}
+		if seen, err := c.Driver.Inspect(c.Context(), first); err != nil || seen.State != sdk.StateRunning {
+			c.Errorf("the first instance is %q after the end of the second one: %v", seen.State, err)
+		}
+	}},
 	{"mount/stays-inside", "a mount cannot have a path outside the instance", func(c *computeRun) {
 		c.needs(c.Mounts, "mounts")
 		for _, path := range []string{"../outside", "/etc/outside", "a/../../outside", ""} {

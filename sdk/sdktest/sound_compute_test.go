@@ -61,7 +61,7 @@ func (d *soundCompute) Describe(context.Context) (sdk.Description, error) {
 		Doc: "A driver that keeps its contract.",
 		Capabilities: []sdk.Capability{
 			sdk.CapLogs, sdk.CapUsage, sdk.CapArtifacts, sdk.CapContents, sdk.CapEvidence, sdk.CapVersions, sdk.CapCheck,
-			sdk.CapBeforeStop,
+			sdk.CapBeforeStop, sdk.CapJoinVolumes,
 			sdk.CapCommand, sdk.CapHealthCommand, sdk.CapExpandMounts, sdk.CapTerminal, sdk.CapSecrets, sdk.CapVolumes,
 			sdk.CapUploads, sdk.CapProcesses, sdk.CapContainers, sdk.CapSandbox,
 			sdk.CapHosts, sdk.CapProjects, sdk.CapImages, sdk.CapFindVolumes, sdk.CapExec,

@@ -82,6 +82,9 @@ func (d *soundCompute) Create(ctx context.Context, spec sdk.InstanceSpec) (sdk.I
 	if d.is("has files of its own in a volume") && len(spec.Volumes) > 0 {
 		_ = os.WriteFile(path.Join(spec.Volumes[0].Source, "data.txt"), []byte("its own"), 0o600)
 	}
+	if d.is("empties an own volume") && len(spec.Volumes) > 0 && spec.Volumes[0].Own {
+		_ = os.WriteFile(path.Join(spec.Volumes[0].Source, "data.txt"), []byte("fresh\n"), 0o600)
+	}
 	if d.is("ignores hosts") {
 		spec.Hosts = nil
 	}

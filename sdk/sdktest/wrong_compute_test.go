@@ -160,6 +160,7 @@ var wrongCompute = []wrong{
 	{"logs what it is given", "secrets/configure"},
 	{"its secret has a default", "describe/complete"},
 	{"takes secrets for placeholders", "secrets/given"},
+	{"empties an own volume", "volume/joined"},
 	{"destroys volumes", "volume/given"},
 	{"keeps digests of secrets", "secrets/not-kept"},
 }

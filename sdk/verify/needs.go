@@ -45,6 +45,7 @@ var needs = []need{
 	{sdk.KindCompute, "-shows", "an instance that writes its environment and files", "", "env/unchanged mount/unchanged"},
 	{sdk.KindCompute, "-shows", "an instance that writes its environment and files", sdk.CapSecrets, "secrets/given"},
 	{sdk.KindCompute, "-shows", "an instance that writes its environment and files", sdk.CapVolumes, "volume/given"},
+	{sdk.KindCompute, "-shows", "an instance that writes its environment and files", sdk.CapJoinVolumes, "volume/joined"},
 	{
 		sdk.KindCompute, "-shows", "an instance that writes its environment and files", sdk.CapExpandMounts, "mount/expanded",
 	},

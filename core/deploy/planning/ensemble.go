@@ -25,9 +25,13 @@ func Turns(r state.Reader, service string) *turn.Ensemble {
 	for _, m := range state.EnsembleMembers(r, declared) {
 		if m.Service == service {
 			e.Self = readMember(r, &m)
-		} else {
-			e.Others = append(e.Others, readMember(r, &m))
+			continue
 		}
+
+		if m.Ready && shutsDown(r, m.Node) { // it has the next turn
+			m.Ready, m.NotReady = false, "its machine shuts down"
+		}
+		e.Others = append(e.Others, readMember(r, &m))
 	}
 	return e
 }

@@ -95,7 +95,7 @@ func RestoreWaitEnd(r state.Reader, service string) time.Time {
 // missingDependencies says why each service of depends_on that does not serve does not.
 func missingDependencies(r state.Reader, spec *core.Spec, together *core.EnvironmentRollout) (waits []string) {
 	for _, name := range spec.DependsOn {
-		if why := notServing(r, name, together); why != "" {
+		if why := notServing(r, name, together); why != "" && !state.CanDoWithout(r, spec.DependsOn, name, nil) {
 			waits = append(waits, fmt.Sprintf("service %s, which %s", name, why))
 		}
 	}

@@ -42,7 +42,8 @@ func readTurn(r state.Reader, v *rollout.View) (turn rollout.Turn) {
 	}
 
 	own := v.Rollout
-	for _, name := range allDependencies(r, v.Specs[own.To]) {
+	dependencies := allDependencies(r, v.Specs[own.To])
+	for _, name := range dependencies {
 		svc, _ := state.Services.Get(r, name)
 		theirs, exists := state.Rollouts.Get(r, core.RolloutID(name, svc.Rollouts))
 		isTogether := own.Environment != nil && theirs.Environment != nil && own.Environment.ID() == theirs.Environment.ID()
@@ -50,6 +51,7 @@ func readTurn(r state.Reader, v *rollout.View) (turn rollout.Turn) {
 		case !exists || isTogether || name == own.Service:
 		case hasFailedSince(&theirs, own.Started):
 			turn.Failure = fmt.Sprintf("not started: it depends on service %s, whose rollout %s has failed", name, theirs.ID())
+		case state.CanDoWithout(r, dependencies, name, nil) && isMemberAway(r, name):
 		case theirs.Phase < core.RolloutBaking || theirs.Phase == core.RolloutRollingBack:
 			turn.Awaits = append(turn.Awaits, fmt.Sprintf("service %s, which is released first", name))
 		}
@@ -59,6 +61,12 @@ func readTurn(r state.Reader, v *rollout.View) (turn rollout.Turn) {
 		turn.Awaits = missingDependencies(r, v.Specs[own.To], own.Environment)
 	}
 	return turn
+}
+
+// isMemberAway reports whether a member of an ensemble cannot be released until a node takes it.
+func isMemberAway(r state.Reader, service string) bool {
+	m := state.MembershipOf(r, service)
+	return m != nil && !m.Ready && state.WhyClosed(r, m.Node) != ""
 }
 
 // allDependencies returns the services on which a spec depends, also through others.

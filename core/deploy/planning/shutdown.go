@@ -95,13 +95,22 @@ func readShutdown(r state.Reader, v *rollout.View) (s rollout.Shutdown) {
 	}
 	s.FromFits = v.Specs[current.From] != nil && fits(r, name, v.Specs[current.From], ComputeTargets(r))
 	s.Blocks = blockedService(r, current)
-	for _, needed := range allNeeds(r, name, v.Specs[current.To]) {
+	needs := allNeeds(r, name, v.Specs[current.To])
+	for _, needed := range needs {
+		if state.CanDoWithout(r, needs, needed, func(inst *core.Instance) bool { return shutsDown(r, inst.Node) }) {
+			continue
+		}
 		s.Stops = cmp.Or(s.Stops, stopsWith(r, needed))
 		if s.Lacks == "" && state.IsAbsent(r, needed, nil) {
 			s.Lacks = needed
 		}
 	}
 	return s
+}
+
+func shutsDown(r state.Reader, name string) bool {
+	node, _ := state.Nodes.Get(r, name)
+	return node.Shutdown != nil
 }
 
 // allNeeds returns the other services that a spec needs, directly or through their active revisions.

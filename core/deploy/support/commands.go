@@ -23,5 +23,9 @@ func CheckCommands(service string, s *core.Spec, can func(sdk.Capability) bool) 
 		return refuse("task "+tasks[0].Name+" before a stop",
 			`let the program do that when it gets its signal, or use a driver with the capability "before-stop"`)
 	}
+	if tasks := s.EnsembleTasks(); len(tasks) > 0 && !can(sdk.CapJoinVolumes) {
+		return refuse("task "+tasks[0].Name+" with the volumes of a running member",
+			`remove on, or use a driver with the capability "join-volumes"`)
+	}
 	return nil
 }

@@ -81,7 +81,7 @@ func (s *step) deleteUnused() {
 	for _, number := range []int{svc.Active, svc.Revision, svc.Previous} {
 		rev, _ := state.Revisions.Get(s.tx, core.RevisionID(s.service, number))
 		for i := range rev.Spec.Tasks {
-			declared[rev.Spec.Tasks[i].Name] = true
+			declared[rev.Spec.Tasks[i].Name] = s.isHome(rev.Spec.Tasks[i].Name)
 		}
 	}
 	for id, t := range state.Tasks.By(s.tx, state.ByService, s.service) {

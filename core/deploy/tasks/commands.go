@@ -36,11 +36,14 @@ func (c *Commands) RunTask(ctx context.Context, meta core.Meta, service, task st
 	var run core.TaskRun
 	name := runName(meta)
 	_, err := c.Engine.Update(ctx, meta, func(tx *state.Tx) error {
-		svc, ok := state.Services.Get(tx, service)
+		if err := state.CheckTaskName(tx, service, task); err != nil {
+			return err
+		}
+		svc, ok := state.Services.Get(tx, state.ServicesNamed(tx, service)[0])
 		if !ok {
 			return deploy.ErrNoService(service)
 		}
-		rev, ok := state.Revisions.Get(tx, core.RevisionID(service, svc.Active))
+		rev, ok := state.Revisions.Get(tx, core.RevisionID(svc.Name, svc.Active))
 		if !ok || svc.Deleting {
 			return core.Errorf(core.CodeConflict, "service %q has no serving revision", service).
 				WithObject(core.KindService, service)
@@ -58,12 +61,12 @@ func (c *Commands) RunTask(ctx context.Context, meta core.Meta, service, task st
 		if err := deploy.CheckTaskOfCopy(tx, service, &rev.Spec, task); err != nil {
 			return err
 		}
-		for _, other := range state.TaskRuns.By(tx, state.ByService, service) {
-			if other.Task == task && !other.State.Over() {
+		for _, other := range state.RunsOfTask(tx, state.TaskOwner(tx, service, task), task) {
+			if !other.State.Over() {
 				return core.Errorf(core.CodeConflict, "task %q of service %q runs already: %s",
 					task, service, other.Run).WithObject(core.KindTaskRun, other.ID()).
 					WithHint("follow it with `instar task logs -f %s %s`, or end it with `instar task cancel %s %s`",
-						service, task, service, task)
+						other.Service, task, other.Service, task)
 			}
 		}
 		run = core.TaskRun{
@@ -71,13 +74,24 @@ func (c *Commands) RunTask(ctx context.Context, meta core.Meta, service, task st
 			State: core.TaskWaiting, Created: c.Now().UTC().Round(0),
 		}
 		run.Declare(&rev.Spec.Tasks[i])
+		if err := chooseMember(tx, service, &run); err != nil {
+			return err
+		}
 		state.TaskRuns.Put(tx, run.ID(), run)
 		return nil
 	})
 	if err != nil {
 		return core.TaskRun{}, err
 	}
-	return findWithWarnings(c.State.View(), core.TaskRunID(service, task, name))
+
+	// A repeated request may have been answered from the log, so the member is that of the stored run.
+	view := c.State.View()
+	for _, stored := range state.RunsOfTask(view, service, task) {
+		if stored.Run == name {
+			service = stored.Service
+		}
+	}
+	return findWithWarnings(view, core.TaskRunID(service, task, name))
 }
 
 // CancelTask cancels a run of a task; run empty: the current one.
@@ -85,9 +99,12 @@ func (c *Commands) CancelTask(ctx context.Context, meta core.Meta, service, task
 	var id string
 	_, err := c.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		id = ""
-		for other, r := range state.TaskRuns.By(tx, state.ByService, service) {
-			if r.Task == task && (r.Run == run || run == "" && !r.State.Over()) {
-				id = other
+		if err := state.CheckTaskName(tx, service, task); err != nil {
+			return err
+		}
+		for _, r := range state.RunsOfTask(tx, service, task) {
+			if r.Run == run || run == "" && !r.State.Over() {
+				id = r.ID()
 				break
 			}
 		}
@@ -176,18 +193,18 @@ func (c *Commands) PauseTask(ctx context.Context, meta core.Meta, service, task 
 		if t.Paused != nil {
 			return nil
 		}
-		if err := checkScheduled(tx, service, task); err != nil {
+		if err := checkScheduled(tx, t.Service, task); err != nil {
 			return err
 		}
 		if err := state.CheckLevel(tx, "pausing a task", core.LevelGuards); err != nil {
 			return err
 		}
 		t.Paused = &core.TaskPause{By: meta.Principal, Since: c.Now().UTC().Round(0), Reason: meta.Reason}
-		state.Tasks.Put(tx, core.TaskID(service, task), *t)
-		for id, run := range state.TaskRuns.By(tx, state.ByService, service) {
-			if run.Task == task && !run.Due.IsZero() && !run.State.Over() && len(run.Attempts) == 0 && run.Cancel == "" {
+		state.Tasks.Put(tx, core.TaskID(t.Service, task), *t)
+		for _, run := range state.RunsOfTask(tx, service, task) {
+			if !run.Due.IsZero() && !run.State.Over() && len(run.Attempts) == 0 && run.Cancel == "" {
 				run.Cancel = "paused by " + meta.Principal
-				state.TaskRuns.Put(tx, id, run)
+				state.TaskRuns.Put(tx, run.ID(), run)
 			}
 		}
 		return nil
@@ -199,13 +216,13 @@ func (c *Commands) PauseTask(ctx context.Context, meta core.Meta, service, task 
 func (c *Commands) ResumeTask(ctx context.Context, meta core.Meta, service, task string) (core.Task, error) {
 	return c.updateTask(ctx, meta, service, task, func(tx *state.Tx, t *core.Task) error {
 		if t.Paused == nil {
-			return checkScheduled(tx, service, task)
+			return checkScheduled(tx, t.Service, task)
 		}
 		t.Paused = nil
 		if now := c.Now().UTC().Round(0); now.After(t.Handled) {
 			t.Handled = now
 		}
-		state.Tasks.Put(tx, core.TaskID(service, task), *t)
+		state.Tasks.Put(tx, core.TaskID(t.Service, task), *t)
 		return nil
 	})
 }
@@ -215,13 +232,23 @@ func (c *Commands) updateTask(
 	ctx context.Context, meta core.Meta, service, task string, change func(*state.Tx, *core.Task) error,
 ) (t core.Task, err error) {
 	_, err = c.Engine.Update(ctx, meta, func(tx *state.Tx) error {
-		if svc, exists := state.Services.Get(tx, service); !exists || svc.Deleting {
+		if err := state.CheckTaskName(tx, service, task); err != nil {
+			return err
+		}
+		if owner := state.TaskOwner(tx, service, task); owner != service {
+			return core.Errorf(core.CodeInvalid, "task %q has one schedule for all members of %s", task, owner).
+				WithHint("name %s instead of %s", owner, service)
+		}
+
+		home := state.TaskHome(tx, service, task)
+		if svc, exists := state.Services.Get(tx, home); !exists || svc.Deleting {
 			return deploy.ErrNoService(service)
 		}
-		t, _ = state.Tasks.Get(tx, core.TaskID(service, task))
-		t.Format, t.Service, t.Name = core.Format, service, task
+		t, _ = state.Tasks.Get(tx, core.TaskID(home, task))
+		t.Format, t.Service, t.Name = core.Format, home, task
 		return change(tx, &t)
 	})
+	t.Service = service
 	return t, err
 }
 

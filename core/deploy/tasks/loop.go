@@ -226,15 +226,16 @@ func (s *step) describe(before, run *core.TaskRun) {
 
 // taskObject returns the object of a task, or a new one.
 func (s *step) taskObject(task string) core.Task {
-	if t, ok := state.Tasks.Get(s.tx, core.TaskID(s.service, task)); ok {
+	home := state.TaskHome(s.tx, s.service, task)
+	if t, ok := state.Tasks.Get(s.tx, core.TaskID(home, task)); ok {
 		return t
 	}
-	return core.Task{Format: core.Format, Service: s.service, Name: task}
+	return core.Task{Format: core.Format, Service: home, Name: task}
 }
 
 // putTask stores the object of a task, unless the service was deleted.
 func (s *step) putTask(t *core.Task) {
-	if _, exists := state.Services.Get(s.tx, s.service); exists {
+	if _, exists := state.Services.Get(s.tx, t.Service); exists {
 		state.Tasks.Put(s.tx, core.TaskID(t.Service, t.Name), *t)
 	}
 }

@@ -59,6 +59,8 @@ func (s *step) advance(run *core.TaskRun, blocked string) {
 		s.wakeAt(last.Ended.Add(pauseAfter(len(run.Attempts))))
 	case blocked != "":
 		run.Waiting = blocked
+	case run.On != "":
+		s.join(run)
 	default:
 		s.begin(run)
 	}
@@ -115,17 +117,22 @@ func (s *step) begin(run *core.TaskRun) {
 		s.wakeAt(s.now.Add(roomEvery))
 		return
 	}
+	planning.PutVolumes(s.tx, run.Service, keys[0].Node, &rev.Spec, s.now)
+	s.startAttempt(run, core.Instance{Node: keys[0].Node, Driver: keys[0].Driver, Target: keys[0].Name})
+}
+
+// startAttempt writes the instance of the next attempt. at has its place.
+func (s *step) startAttempt(run *core.TaskRun, at core.Instance) {
 	id := core.TaskInstanceID(run.Service, planning.RandomText())
 	for state.Instances.Seq(s.tx, id) != 0 {
 		id = core.TaskInstanceID(run.Service, planning.RandomText())
 	}
 	state.Instances.Put(s.tx, id, core.Instance{
 		Format: core.Format, ID: id, Service: run.Service, Revision: run.Revision,
-		Node: keys[0].Node, Driver: keys[0].Driver, Target: keys[0].Name, Desired: core.DesiredRun, Created: s.now,
-		Run: run.ID(), AllVolumes: run.AllVolumes,
+		Node: at.Node, Driver: at.Driver, Target: at.Target, Desired: core.DesiredRun, Created: s.now,
+		Run: run.ID(), AllVolumes: run.AllVolumes, Joins: at.Joins,
 	})
-	planning.PutVolumes(s.tx, run.Service, keys[0].Node, &rev.Spec, s.now)
-	run.Attempts = append(run.Attempts, core.TaskAttempt{Instance: id, Node: keys[0].Node, Begun: s.now})
+	run.Attempts = append(run.Attempts, core.TaskAttempt{Instance: id, Node: at.Node, Begun: s.now})
 	run.State, run.Waiting = core.TaskRunning, ""
 	s.wakeAt(s.now.Add(run.Timeout.Std()))
 }
@@ -198,6 +205,8 @@ func (s *step) follow(run *core.TaskRun, a *core.TaskAttempt) {
 	case run.Cancel != "":
 		s.setDesired(&inst, core.DesiredDestroy, run.Cancel)
 		s.wakeAt(s.now.Add(unreachableLimit))
+	case s.hasLostMember(&inst):
+		s.setDesired(&inst, core.DesiredDestroy, "its member stops")
 	case !s.now.Before(end):
 		a.TimedOut = true
 		s.setDesired(&inst, core.DesiredDestroy, "took longer than "+run.Timeout.String())
@@ -247,6 +256,8 @@ func (s *step) judge(run *core.TaskRun, a *core.TaskAttempt, status *core.Instan
 		result.Message = "did not end within " + run.Timeout.String()
 	case status.Phase == core.InstanceGone && run.Cancel != "":
 		result.State, result.Message = core.TaskCancelled, "cancelled: "+run.Cancel
+	case status.Phase == core.InstanceGone && run.On != "":
+		result.State, result.Message = core.TaskInterrupted, "interrupted: "+run.Service+" has stopped"
 	case said.Permanent: // the instance was never created
 	default:
 		s.interrupt(a, said.Message)

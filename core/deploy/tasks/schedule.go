@@ -21,7 +21,7 @@ func (s *step) startScheduled(svc *core.Service) {
 		return
 	}
 	for i := range rev.Spec.Tasks {
-		if t := &rev.Spec.Tasks[i]; t.Schedule != "" {
+		if t := &rev.Spec.Tasks[i]; t.Schedule != "" && s.isHome(t.Name) {
 			s.schedule(svc, t)
 		}
 	}
@@ -37,6 +37,9 @@ func (s *step) schedule(svc *core.Service, declared *core.TaskSpec) {
 		return
 	}
 	origin := originOf(s.tx)
+	if s.awaitsMember(declared, schedule.Next(t.Handled)) {
+		return
+	}
 	defer func() { s.wakeAt(schedule.Next(t.Handled)) }()
 	switch {
 	case t.Schedule != declared.Schedule || t.Zone != declared.Zone || t.Handled.IsZero():
@@ -63,12 +66,16 @@ func (s *step) schedule(svc *core.Service, declared *core.TaskSpec) {
 	if s.now.Sub(due) > maxLate {
 		why = "the cluster had no leader when it was due, nor within " + maxLate.String() + " of it"
 	} else if why = s.overlaps(declared); why == "" {
-		s.due(svc, declared, due)
+		why = s.due(svc, declared, due)
 	}
 	if why != "" {
 		s.miss(&t, due, count, why)
 	} else if count > 1 {
-		s.miss(&t, due, count-1, "the cluster had no leader when they were due")
+		why = "the cluster had no leader when they were due"
+		if declared.On != "" {
+			why += ", or no member had the role"
+		}
+		s.miss(&t, due, count-1, why)
 	}
 	t.Handled = due
 	s.putTask(&t)
@@ -92,15 +99,15 @@ func (s *step) forgetFutureResults(t *core.Task) {
 // overlaps says why a scheduled run must not start while an earlier one has not ended; empty if it may. With overlap =
 // "replace" it cancels the earlier one.
 func (s *step) overlaps(declared *core.TaskSpec) string {
-	for id, run := range state.TaskRuns.By(s.tx, state.ByService, s.service) {
-		if run.Task != declared.Name || run.State.Over() {
+	for _, run := range s.allRuns(declared.Name) {
+		if run.State.Over() {
 			continue
 		}
 		switch {
 		case declared.Overlap == core.OverlapReplace:
 			if run.Cancel == "" {
 				run.Cancel = "the next run is due"
-				state.TaskRuns.Put(s.tx, id, run)
+				state.TaskRuns.Put(s.tx, run.ID(), run)
 			}
 		case declared.Overlap == core.OverlapSkip:
 			return fmt.Sprintf("run %s had not ended", run.Run)
@@ -111,16 +118,20 @@ func (s *step) overlaps(declared *core.TaskSpec) string {
 	return ""
 }
 
-// due creates the run for a scheduled time, unless it exists.
-func (s *step) due(svc *core.Service, declared *core.TaskSpec, at time.Time) {
+// due creates the run for a scheduled time, unless it exists. It returns why it cannot.
+func (s *step) due(svc *core.Service, declared *core.TaskSpec, at time.Time) (why string) {
 	run := core.TaskRun{
 		Format: core.Format, Service: svc.Name, Task: declared.Name, Run: strings.ToLower(at.UTC().Format("20060102T1504Z")),
 		Revision: svc.Active, Due: at, State: core.TaskWaiting, Created: s.now,
 	}
 	run.Declare(declared)
+	if chooseMember(s.tx, state.DeclaredName(s.tx, s.service), &run) != nil {
+		return "no member was ready as " + run.On.Text()
+	}
 	if state.TaskRuns.Seq(s.tx, run.ID()) == 0 {
 		state.TaskRuns.Put(s.tx, run.ID(), run)
 	}
+	return ""
 }
 
 // originOf returns the id of the log. A restore begins a new one.

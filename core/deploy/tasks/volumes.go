@@ -8,7 +8,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// A run lacks the volumes that only one instance may use (I11). Only a session of a stopped service can get them.
+// A run lacks the volumes that only one instance may use (I11). Only a session of a stopped service can get them,
+// and a task with on.
 
 // exclusiveVolumes returns the volumes of a run's revision that only one instance may use.
 func exclusiveVolumes(r state.Reader, run *core.TaskRun) (volumes []core.VolumeSpec) {
@@ -24,7 +25,7 @@ func exclusiveVolumes(r state.Reader, run *core.TaskRun) (volumes []core.VolumeS
 // findWithWarnings returns a run with a warning for each volume that it lacks.
 func findWithWarnings(r state.Reader, id string) (core.TaskRun, error) {
 	run, err := state.TaskRuns.Find(r, id)
-	if err != nil || run.AllVolumes {
+	if err != nil || run.AllVolumes || run.On != "" {
 		return run, err
 	}
 

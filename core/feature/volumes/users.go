@@ -8,10 +8,11 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// runningTask returns a run of a task that is among the users; empty: none.
+// runningTask returns a run of a task that is among the users; empty: none. One that has joined an instance does not
+// count, because it ends with that.
 func runningTask(users []state.DataUser) string {
 	for i := range users {
-		if users[i].Run != "" {
+		if users[i].Run != "" && users[i].Joins == "" {
 			return users[i].Run
 		}
 	}
@@ -26,7 +27,7 @@ func (s *step) stopUsers(users []state.DataUser, why string) {
 	}
 	calls := state.CallsOf(s.tx)
 	for _, user := range users {
-		if user.Desired != core.DesiredRun || user.Interrupted {
+		if user.Desired != core.DesiredRun || user.Interrupted || user.Joins != "" {
 			continue
 		}
 		isCaller := func(other state.DataUser) bool {

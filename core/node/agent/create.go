@@ -168,6 +168,7 @@ func (w *worker) confirmVolumes(ctx context.Context, spec *sdk.InstanceSpec) (re
 			return nil, sdk.Unavailable(0, "the restore or adoption of its data has not ended: %w", err)
 		}
 	}
+	nameRestore(view, spec)
 	if err := w.checkForeignWriters(ctx, &revision.Spec); err != nil {
 		return nil, err
 	}

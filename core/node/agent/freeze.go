@@ -57,7 +57,8 @@ func (a *Agent) findFreezable(ctx context.Context, s *core.VolumeSnapshot) (all 
 		if w != nil && w.isServing() {
 			cgroup, err = w.findCgroup(ctx)
 		}
-		if errors.Is(err, volumes.ErrUnsettled) && !state.HasSharedVolume(a.view(), s) {
+		willSettle := state.HasSharedVolume(a.view(), s) || core.IsTaskInstance(s.Service, id)
+		if errors.Is(err, volumes.ErrUnsettled) && !willSettle {
 			return nil, volumes.NotFreezableError{Cause: fmt.Errorf("instance %s does not run on node %s", id, a.cfg.Node)}
 		}
 		if err != nil {

@@ -116,11 +116,17 @@ func (w *worker) awaitNeeds(ctx context.Context) {
 	defer cancel()
 	view := a.view()
 	revision, _ := state.Revisions.Get(view, core.RevisionID(inst.Service, inst.Revision))
-	for _, service := range state.Needs(&revision.Spec) {
+	needs := state.Needs(&revision.Spec)
+	isAwaited := func(service string) bool {
+		now := a.view()
+		return state.IsAbsent(now, service, a.isFromBeforeBoot) &&
+			!state.CanDoWithout(now, needs, service, a.isFromBeforeBoot)
+	}
+	for _, service := range needs {
 		if service == inst.Service || state.CallsOf(view).Reached(service)[inst.Service] {
 			continue
 		}
-		for state.IsAbsent(a.view(), service, a.isFromBeforeBoot) && w.instance().Desired == core.DesiredRun {
+		for isAwaited(service) && w.instance().Desired == core.DesiredRun {
 			if retry.Pause(ctx, needsPoll) != nil {
 				return
 			}

@@ -153,7 +153,8 @@ func (w *worker) claimVolumes(ctx context.Context, view *state.View, spec *core.
 	// Admission decides whether two services of the store may have one directory: those that had it before go on running.
 	err = a.checkWriters(ctx, view, own, spec.Volumes, func(id string) bool {
 		other, known := state.Instances.Get(view, id)
-		return id == w.id || known && other.Service != inst.Service
+		isJoined := inst.Joins != "" && (id == inst.Joins || other.Joins == inst.Joins)
+		return id == w.id || isJoined || known && other.Service != inst.Service
 	})
 	if err == nil {
 		err = a.saveWriter(w.id, own)

@@ -47,6 +47,9 @@ func moving(r state.Reader, node string) (what string, mayMove bool) {
 			return "the move of " + g.Service + " to its copy on " + move.To, true
 		}
 	}
+	if member := awaitedMember(r, node); member != "" {
+		return member + ", without which its ensemble would have no majority", true
+	}
 	hasOthers := false
 	for name := range state.Nodes.All(r) {
 		hasOthers = hasOthers || name != node && isOpen(r, name)
@@ -69,6 +72,25 @@ func moving(r state.Reader, node string) (what string, mayMove bool) {
 		}
 	}
 	return "", mayMove
+}
+
+// awaitedMember names a member on another node that is about to be ready, and that its ensemble needs when this node
+// has stopped; empty: there is none.
+func awaitedMember(r state.Reader, node string) string {
+	isHere := func(inst *core.Instance) bool { return inst.Node == node }
+	for _, e := range state.Ensembles(r) {
+		if !state.IsEnsembleUp(r, e, nil) || state.IsEnsembleUp(r, e, isHere) {
+			continue
+		}
+
+		for _, m := range state.EnsembleMembers(r, e) {
+			svc, _ := state.Services.Get(r, m.Service)
+			if !m.Ready && svc.Count > 0 && isOpen(r, m.Node) {
+				return m.Service
+			}
+		}
+	}
+	return ""
 }
 
 // isStartingElsewhere reports whether an instance of a service starts on another node that stays.

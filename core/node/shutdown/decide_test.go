@@ -155,6 +155,38 @@ func TestHandover(t *testing.T) {
 	}
 }
 
+// member adds the member of the ensemble db on the node with the same number.
+func member(number int, isReady bool) func(*state.Tx) {
+	name := core.EnsembleMemberName("db", number)
+	return func(tx *state.Tx) {
+		state.Services.Put(tx, name, core.Service{Format: core.Format, Name: name, Count: 1, Active: 1})
+		state.Revisions.Put(tx, core.RevisionID(name, 1), core.Revision{
+			Format: core.Format, Service: name, Number: 1, Spec: core.Spec{Ensemble: &core.EnsembleSpec{Name: "db", Size: 3}},
+		})
+		placed(name+"-a", fmt.Sprint("n", number), func(i *core.Instance, s *core.InstanceStatus) {
+			i.Service, i.Revision, s.Service, s.Healthy, s.Ready = name, 1, name, true, isReady
+		})(tx)
+	}
+}
+
+func TestShutdownTakesItsTurn(t *testing.T) {
+	for name, c := range map[string]struct {
+		own, other bool
+		ofOther    *core.Shutdown
+		waits      bool
+	}{
+		"all are ready":              {own: true, other: true},
+		"another member restarts":    {own: true, waits: true},
+		"its own member is no help":  {other: true},
+		"the other will not be back": {own: true, ofOther: &core.Shutdown{}},
+	} {
+		view := viewOf(t, voter("n2", c.ofOther), voter("n3", nil), member(1, c.own), member(2, c.other), member(3, true))
+		if what, _ := moving(view, "n1"); strings.HasPrefix(what, "db-2") != c.waits {
+			t.Errorf("%s: it waits for %q", name, what)
+		}
+	}
+}
+
 // A request that an older version has left in the data directory stops no instance that was created afterwards.
 func TestStoppedBy(t *testing.T) {
 	deadline := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)

@@ -103,7 +103,9 @@ func (n *Node) repeatWhileUnsettled(ctx context.Context, s *core.VolumeSnapshot,
 	ctx, cancel := context.WithTimeout(ctx, settleLimit)
 	defer cancel()
 	pause := retry.Backoff{First: 100 * time.Millisecond, Most: 2 * time.Second}
-	for errors.Is(err, ErrUnsettled) && state.HasSharedVolume(n.View(), s) && pause.Wait(ctx) == nil {
+	hasTasks := len(state.ServingSpec(n.View(), s.Service).EnsembleTasks()) > 0
+	hasSeveralWriters := hasTasks || state.HasSharedVolume(n.View(), s)
+	for errors.Is(err, ErrUnsettled) && hasSeveralWriters && pause.Wait(ctx) == nil {
 		err = try()
 	}
 	return err

@@ -38,7 +38,7 @@ func readinessRisks(v *state.View, e *core.EnsembleSpec, now time.Time) (out []c
 	}
 
 	for _, m := range lagging {
-		severity := criticalIf(ready < state.Majority(e))
+		severity := criticalIf(!state.IsEnsembleUp(v, e, nil))
 		if len(lagging) == 1 && hasItsTurn(v, &m, now) {
 			severity = core.SeverityNotice
 		}
@@ -103,10 +103,8 @@ func refillHint(v *state.View, service string) string {
 	return "start it empty on a node without a member, where the others fill it: " + strings.Join(commands, ", ")
 }
 
-// isCovered reports whether a caller does without a member that is down: it is a member, too, or calls one that runs.
-func isCovered(v *state.View, caller, callee string, down map[string]bool) bool {
-	called := state.Needs(state.ServingSpec(v, caller))
-	return slices.ContainsFunc(state.EnsembleOf(v, callee).Members(), func(member string) bool {
-		return member == caller || !down[member] && slices.Contains(called, member)
-	})
+// isCovered reports whether a caller does without a member that is down: it is a member, too, or the ensemble is up.
+func isCovered(v *state.View, caller, callee string) bool {
+	return slices.Contains(state.EnsembleOf(v, callee).Members(), caller) ||
+		state.CanDoWithout(v, state.Needs(state.ServingSpec(v, caller)), callee, nil)
 }

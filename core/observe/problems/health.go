@@ -168,7 +168,7 @@ func calleeRisks(v *state.View, down map[string]bool) (out []core.Risk) {
 	for name, svc := range state.Services.All(v) {
 		var callees []string
 		for _, call := range activeSpec(v, &svc).Calls {
-			if down[call.Service] && call.Service != name && !isCovered(v, name, call.Service, down) {
+			if down[call.Service] && call.Service != name && !isCovered(v, name, call.Service) {
 				callees = append(callees, call.Service)
 			}
 		}

@@ -12,6 +12,7 @@ import (
 // failed or was missed.
 func taskRisks(v *state.View) (out []core.Risk) {
 	for _, t := range state.Tasks.All(v) {
+		t.Service = state.TaskOwner(v, t.Service, t.Name)
 		r, args := core.Risk{Severity: core.SeverityWarning, Service: t.Service, Subject: t.Name}, t.Service+" "+t.Name
 		var what string
 		switch {
@@ -39,8 +40,8 @@ func taskRisks(v *state.View) (out []core.Risk) {
 // lastFailureOf returns the result of the latest run of a task that has not succeeded; nil: it is not stored any more.
 func lastFailureOf(v *state.View, t *core.Task) (failure *core.Failure) {
 	var latest time.Time
-	for _, run := range state.TaskRuns.By(v, state.ByService, t.Service) {
-		if run.Task == t.Name && run.State != core.TaskSucceeded && run.Ended.After(latest) {
+	for _, run := range state.RunsOfTask(v, t.Service, t.Name) {
+		if run.State != core.TaskSucceeded && run.Ended.After(latest) {
 			result := run.Result()
 			latest, failure = run.Ended, &core.Failure{Message: result.Message, Logs: result.Logs}
 		}

@@ -50,7 +50,10 @@ func PartTags(clusterID, backup string, p *core.BackupPart) []string {
 	case p.Source != "":
 		return append(tags, "source="+core.VolumeID(p.Service, p.Volumes[0]))
 	}
-	return append(tags, "service="+p.Service)
+	for _, service := range append([]string{p.Service}, p.StandsFor...) {
+		tags = append(tags, "service="+service)
+	}
+	return tags
 }
 
 // ImageFile is the only file in the part of an image: the export of its driver.

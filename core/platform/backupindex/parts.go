@@ -114,6 +114,9 @@ func (c Catalog) noteLostParts(b *core.BackupSummary, index *restic.Snapshot) {
 	for _, part := range c {
 		_, service := dataTag(&part)
 		hasData[service], hasDamage[service] = true, hasDamage[service] || isDamaged(part)
+		for _, member := range part.Values("service") { // one part may stand for all members of an ensemble
+			hasData[member] = true
+		}
 	}
 	for _, service := range b.Services {
 		if isLost := !hasData[service] || hasDamage[service]; isLost && len(contents) == 0 {

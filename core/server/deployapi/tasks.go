@@ -96,37 +96,37 @@ func (h Tasks) Routes() []route.Route {
 		route.JSON(route.Operation{
 			ID: "show-task-run", Path: "GET /v1/services/{service}/tasks/{task}/runs/{run}",
 			Summary: "One run of a task",
-			Roles:   route.Everyone, Scope: route.PathService,
+			Roles:   route.Everyone, Scope: route.PathService, Ensembles: true,
 		}, h.taskRun),
 		route.Stream(route.Operation{
 			ID: "task-logs", Path: "GET /v1/services/{service}/tasks/{task}/runs/{run}/logs",
 			Summary: "Output of a run, one JSON object (LogLine) a line",
-			Roles:   route.OutputReaders, Scope: route.PathService,
+			Roles:   route.OutputReaders, Scope: route.PathService, Ensembles: true,
 		}, h.logs),
 		route.Write(route.Operation{
 			ID: "run-task", Path: "POST /v1/services/{service}/tasks/{task}/runs",
 			Summary: "Run a task now",
-			Roles:   route.Deployers, Scope: route.PathService, Verb: core.VerbTaskRun,
+			Roles:   route.Deployers, Scope: route.PathService, Ensembles: true, Verb: core.VerbTaskRun,
 		}, func(ctx context.Context, meta core.Meta, in *changeTaskInput) (core.TaskRun, error) {
 			return h.Commands.RunTask(ctx, meta, in.Service, in.Task)
 		}),
 		route.Write(route.Operation{
 			ID: "cancel-task-run", Path: "POST /v1/services/{service}/tasks/{task}/runs/{run}/cancel",
 			Summary: "Cancel a run of a task",
-			Roles:   route.Deployers, Scope: route.PathService, Verb: core.VerbTaskCancel,
+			Roles:   route.Deployers, Scope: route.PathService, Ensembles: true, Verb: core.VerbTaskCancel,
 			DuringRecovery: true,
 		}, h.cancel),
 		route.Write(route.Operation{
 			ID: "pause-task", Path: "POST /v1/services/{service}/tasks/{task}/pause",
 			Summary: "Pause the schedule of a task",
-			Roles:   route.Deployers, Scope: route.PathService, Verb: core.VerbTaskPause,
+			Roles:   route.Deployers, Scope: route.PathService, Ensembles: true, Verb: core.VerbTaskPause,
 		}, func(ctx context.Context, meta core.Meta, in *changeTaskInput) (core.Task, error) {
 			return h.Commands.PauseTask(ctx, meta, in.Service, in.Task)
 		}),
 		route.Write(route.Operation{
 			ID: "resume-task", Path: "POST /v1/services/{service}/tasks/{task}/resume",
 			Summary: "Resume the schedule of a task",
-			Roles:   route.Deployers, Scope: route.PathService, Verb: core.VerbTaskResume,
+			Roles:   route.Deployers, Scope: route.PathService, Ensembles: true, Verb: core.VerbTaskResume,
 		}, func(ctx context.Context, meta core.Meta, in *changeTaskInput) (core.Task, error) {
 			return h.Commands.ResumeTask(ctx, meta, in.Service, in.Task)
 		}),
@@ -154,6 +154,10 @@ func (h Tasks) listTasks(ctx context.Context, in *listTasksInput) (core.Page[cor
 			}
 			rev, _ := state.Revisions.Get(v, core.RevisionID(name, number))
 			for _, declared := range sortedTasks(&rev.Spec) {
+				isListedElsewhere := in.Service == name || state.TaskHome(v, name, declared.Name) != name
+				if declared.On != "" && isListedElsewhere {
+					continue
+				}
 				if !yield(core.TaskID(name, declared.Name), h.taskView(v, &rev, declared)) {
 					return
 				}
@@ -164,11 +168,11 @@ func (h Tasks) listTasks(ctx context.Context, in *listTasksInput) (core.Page[cor
 }
 
 func (h Tasks) taskView(v *state.View, rev *core.Revision, declared core.TaskSpec) core.TaskView {
-	out := core.TaskView{Service: rev.Service, Revision: rev.Number, Spec: declared}
+	out := core.TaskView{Service: state.TaskOwner(v, rev.Service, declared.Name), Revision: rev.Number, Spec: declared}
 	if t, ok := state.Tasks.Get(v, core.TaskID(rev.Service, declared.Name)); ok {
-		out.Task = &t
+		t.Service, out.Task = out.Service, &t
 	}
-	if run, ok := newestRun(v, rev.Service, declared.Name); ok {
+	if run, ok := findRun(v, out.Service, declared.Name, latestRun); ok {
 		out.Last = &run
 	}
 	if declared.Schedule != "" && (out.Task == nil || out.Task.Paused == nil) {
@@ -179,9 +183,9 @@ func (h Tasks) taskView(v *state.View, rev *core.Revision, declared core.TaskSpe
 	return out
 }
 
-func newestRun(v *state.View, service, name string) (newest core.TaskRun, ok bool) {
-	for _, run := range state.RunsInOrder(v, service) {
-		if run.Task == name {
+func findRun(v *state.View, service, task, name string) (newest core.TaskRun, ok bool) {
+	for _, run := range state.RunsOfTask(v, service, task) {
+		if run.Run == name || name == latestRun {
 			newest, ok = run, true
 		}
 	}
@@ -197,10 +201,10 @@ func (h Tasks) listTaskRuns(ctx context.Context, in *listTaskRunsInput) (core.Pa
 
 func (h Tasks) taskRun(_ context.Context, in *TaskRunInput) (core.TaskRun, error) {
 	v := h.State.View()
-	run, ok := state.TaskRuns.Get(v, core.TaskRunID(in.Service, in.Task, in.Run))
-	if in.Run == latestRun {
-		run, ok = newestRun(v, in.Service, in.Task)
+	if err := state.CheckTaskName(v, in.Service, in.Task); err != nil {
+		return core.TaskRun{}, err
 	}
+	run, ok := findRun(v, in.Service, in.Task, in.Run)
 	if !ok {
 		what := "has no run " + in.Run
 		if in.Run == latestRun {

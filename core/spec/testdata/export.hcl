@@ -438,6 +438,7 @@ service "zoo" {
   ensemble {
     size           = 3
     allow_together = true
+    backup_from    = "standby"
 
     ready "command" {
       command  = ["check", "${port.api}"]
@@ -447,5 +448,10 @@ service "zoo" {
     primary "http" {
       path = "/primary"
     }
+  }
+
+  task "save" {
+    on      = "standby"
+    command = ["save"]
   }
 }

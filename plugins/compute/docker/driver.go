@@ -31,6 +31,7 @@ func (d *Driver) Describe(context.Context) (sdk.Description, error) {
 			sdk.CapHealthCommand, sdk.CapTerminal, sdk.CapSecrets, sdk.CapVolumes, sdk.CapEngineVolumes, sdk.CapCheck,
 			sdk.CapHosts, sdk.CapArtifacts, sdk.CapFreeze, sdk.CapProjects, sdk.CapImages, sdk.CapFindVolumes, sdk.CapExec,
 			sdk.CapUploads, sdk.CapContainers, sdk.CapSandbox, sdk.CapBeforeStop, sdk.CapDirect,
+			sdk.CapJoinVolumes,
 		},
 		Target: targetSchema, Workload: workloadSchema,
 	}, nil

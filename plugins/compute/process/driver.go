@@ -34,6 +34,7 @@ func (d *Driver) Describe(context.Context) (sdk.Description, error) {
 			sdk.CapLogs, sdk.CapUsage, sdk.CapArtifacts, sdk.CapEvidence, sdk.CapCommand, sdk.CapHealthCommand,
 			sdk.CapExpandMounts, sdk.CapTerminal, sdk.CapSecrets, sdk.CapVolumes, sdk.CapCheck, sdk.CapHosts,
 			sdk.CapFreeze, sdk.CapBeforeStop, sdk.CapDirect,
+			sdk.CapJoinVolumes,
 			sdk.CapUploads, sdk.CapProcesses, sdk.CapSandbox,
 		},
 		Target: targetSchema, Workload: workloadSchema,

@@ -108,6 +108,9 @@ func (t *target) chooseUser(spec *sdk.InstanceSpec, asked string) (uid, gid *int
 	}
 
 	usual := ownerOfVolumes(spec.Volumes)
+	if t.runsAs(spec, usual) { // a task joins that instance, which must keep its files
+		return &usual, &usual, false, nil
+	}
 	if needsKeptUser(spec.Volumes) {
 		n, err := t.users.keep(spec.Service, cfg.UIDRange, usual)
 		return &n, &n, false, err
@@ -122,6 +125,19 @@ func (t *target) chooseUser(spec *sdk.InstanceSpec, asked string) (uid, gid *int
 	}
 	g := n
 	return &n, &g, true, nil
+}
+
+// runsAs reports whether a running instance of the same service has a user id to itself.
+func (t *target) runsAs(spec *sdk.InstanceSpec, uid int) bool {
+	t.users.mu.Lock()
+	id := t.users.owners[uid]
+	t.users.mu.Unlock()
+
+	holder, err := t.find(id)
+	if err != nil {
+		return false
+	}
+	return holder.running() && holder.rec.Cluster == spec.Cluster && holder.rec.Service == spec.Service
 }
 
 func isSelf(name string) bool {

@@ -344,6 +344,7 @@ type DescribeResponse struct {
 	// (ExportArtifact, ImportArtifact), "evidence" (FindEvidence), "command" (CreateRequest.command), "terminal" (Attach),
 	// "secrets" (CreateRequest.secrets, Mount.secret), "volumes" (CreateRequest.volumes), "engine-volumes" (Volume.source),
 	// "before-stop" (RunHealthCommand also runs tasks just before Destroy), "direct" (Port.direct),
+	// "join-volumes" (a task gets the own volumes and the user of a running instance),
 	// "health-command" (RunHealthCommand), "expand-mounts" (Mount.expand),
 	// "obstacles" (FindObstacle), "readiness" (Instance.readiness), "recipes" (artifacts lack the software that runs),
 	// "freeze" (Instance.cgroup), "origins" (Evidence.digest of a signature may be that of the file or

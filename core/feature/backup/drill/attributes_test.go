@@ -32,7 +32,7 @@ const keptFields = `Name NoScale NoPatch StartWithout Upload
 	Rollout.ProgressDeadline Rollout.Smoke Rollout.MaxErrorRate Rollout.MaxSurge Rollout.MaxUnavailable Rollout.Hold
 	Rollout.StartDeadline
 	Volumes.Name Volumes.Path Volumes.ReadOnly Volumes.Shared Volumes.From Volumes.Snapshot Volumes.KeepSnapshots
-	Volumes.SnapshotBy Tasks.Name Tasks.When Tasks.Timeout Tasks.Retries
+	Volumes.SnapshotBy Tasks.Name Tasks.When Tasks.Timeout Tasks.Retries Tasks.On
 	Secrets SecretMounts Calls Project Names ServiceValues AllowFrom DependsOn`
 
 // remarkedFields have a value in JSON, and a part of the remark that it causes.
@@ -49,6 +49,7 @@ var remarkedFields = map[string][2]string{
 	"Ensemble.Name":              {`"pg"`, "the members of pg ran on one node"},
 	"Ensemble.Size":              {`3`, "ran on one node"},
 	"Ensemble.AllowTogether":     {`false`, "ran on one node"},
+	"Ensemble.BackupFrom":        {`"standby"`, "ran on one node"},
 	"Ensemble.Ready":             {`[{"command":["/opt/ready"]}]`, "the program /opt/ready"},
 	"Ensemble.Primary":           {`[{"command":["/opt/role"]}]`, "the program /opt/role"},
 	"Routes.Driver":              {`"haproxy"`, "haproxy is not tested"},

@@ -199,7 +199,7 @@ func (p Plan) Bytes(b *core.Backup) (sum int64) {
 	sizes := map[string]int64{}
 	for _, s := range p {
 		for _, part := range s.Parts(b) {
-			sizes[part.Snapshot] = part.Bytes
+			sizes[part.Service+"/"+part.Snapshot] = part.Bytes
 		}
 		for _, image := range b.Images {
 			if s.IsOpen() && image.Digest == s.Spec.Artifact.Digest {

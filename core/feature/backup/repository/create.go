@@ -135,15 +135,20 @@ func newIndex(job *core.BackupJob, transfers []core.BackupTransfer) (b *core.Bac
 	b = &core.Backup{Format: core.Format}
 	b.Name, b.Time, b.Schedule = job.Name, job.Created, job.Schedule
 	for _, t := range transfers {
-		switch {
-		case t.Failure != "":
-			for _, what := range t.Contents() {
-				lack(b, what, t.Failure)
-			}
-		case t.Snapshot != "":
-			b.Parts, b.Bytes, added = append(b.Parts, t.BackupPart), b.Bytes+t.Bytes, added+t.Added
-			if t.Service != "" && !slices.Contains(b.Services, t.Service) {
-				b.Services = append(b.Services, t.Service)
+		if t.Failure == "" && t.Snapshot != "" {
+			b.Bytes, added = b.Bytes+t.Bytes, added+t.Added
+		}
+		for _, part := range partsOf(&t) {
+			switch {
+			case t.Failure != "":
+				for _, what := range part.Contents() {
+					lack(b, what, t.Failure)
+				}
+			case part.Snapshot != "":
+				b.Parts = append(b.Parts, part)
+				if part.Service != "" && !slices.Contains(b.Services, part.Service) {
+					b.Services = append(b.Services, part.Service)
+				}
 			}
 		}
 	}

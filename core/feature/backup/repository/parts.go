@@ -42,9 +42,7 @@ func dataVolumes(r state.Reader) (all []core.Volume) {
 func planBackup(r state.Reader, job string) (all []core.BackupTransfer) {
 	stored, _ := state.BackupRepository(r)
 	add := func(part core.BackupPart, failure string) {
-		t := core.BackupTransfer{
-			Format: core.Format, Job: job, Number: len(all) + 1, BackupPart: part, State: core.TransferWaiting,
-		}
+		t := core.BackupTransfer{Format: core.Format, Job: job, BackupPart: part, State: core.TransferWaiting}
 		if failure != "" {
 			t.State, t.Failure = core.TransferFailed, failure
 		}
@@ -73,7 +71,56 @@ func planBackup(r state.Reader, job string) (all []core.BackupTransfer) {
 			add(part, "")
 		}
 	}
+
+	for _, e := range state.Ensembles(r) {
+		all = saveOneMember(r, e, all)
+	}
+	for i := range all {
+		all[i].Number = i + 1
+	}
 	return all
+}
+
+// saveOneMember drops the transfers for which one member stands, if the ensemble has backup_from. Without a primary, or
+// without a ready member in that role, it is unknown which data is current, so all are saved.
+func saveOneMember(r state.Reader, e *core.EnsembleSpec, all []core.BackupTransfer) []core.BackupTransfer {
+	if e.BackupFrom == "" || state.LacksPrimary(r, e) {
+		return all
+	}
+
+	for _, m := range state.EnsembleMembers(r, e) {
+		i := slices.IndexFunc(all, func(t core.BackupTransfer) bool {
+			return t.IsManaged() && t.Service == m.Service && t.Node == m.Node
+		})
+		if i < 0 || !m.Has(e.BackupFrom) {
+			continue
+		}
+
+		volumes := all[i].Volumes
+		isCovered := func(t core.BackupTransfer) bool {
+			isPeer := t.Service != m.Service && slices.Contains(e.Members(), t.Service)
+			return isPeer && t.IsManaged() && slices.Equal(t.Volumes, volumes)
+		}
+		for _, t := range all {
+			if isCovered(t) {
+				all[i].StandsFor = append(all[i].StandsFor, t.Service)
+			}
+		}
+		return slices.DeleteFunc(all, isCovered)
+	}
+	return all
+}
+
+// partsOf returns the entries of an index for a transfer: its own, and one with the same restic snapshot for each
+// member that it stands for. So readers of a backup need not know of backup_from.
+func partsOf(t *core.BackupTransfer) []core.BackupPart {
+	parts := []core.BackupPart{t.BackupPart}
+	for _, member := range t.StandsFor {
+		same := t.BackupPart
+		same.Service, same.StandsFor, same.Added, same.Revision, same.Warnings, same.Unsaved = member, nil, 0, 0, nil, nil
+		parts = append(parts, same)
+	}
+	return parts
 }
 
 // excludedVolumes returns what a backup omits on purpose.

@@ -41,7 +41,11 @@ func RunMember(
 	all, called := slices.Concat(ready, primary), last.RollCall
 	for {
 		next := time.Now().Add(time.Hour)
-		for _, p := range all {
+		for i, p := range all {
+			// Otherwise a primary that has just become ready would pass for a standby, and get its tasks.
+			if i >= len(ready) && !last.Ready && firstFailure(ready).Healthy {
+				p.due = time.Time{}
+			}
 			p.runIfDue(ctx, !called.Equal(last.RollCall))
 			if p.due.Before(next) {
 				next = p.due

@@ -41,7 +41,7 @@ func TestProbesOfAMember(t *testing.T) {
 		wantOnly(time.Hour, health.Role{NotReady: "no quorum", RollCall: called})
 
 		result.Store(new(error))
-		wantOnly(time.Second, health.Role{Ready: true, RollCall: called})
+		wantOnly(time.Second, health.Role{Ready: true, Primary: true, RollCall: called})
 
 		result.Store(new(health.ErrUnknown))
 		wantOnly(time.Minute, health.Role{NotReady: health.ErrUnknown.Error(), RollCall: called})
