@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -58,7 +59,7 @@ const engineClient = `service "client" {
   rollout { bake = "0s" }
 }`
 
-// testEngine compares a client's own list with the database: after a plug, a release, and a stop of all members.
+// testEngine compares a client's own list with the database: after a plug, a release, and all plugs at once.
 func testEngine(t *testing.T, e engine) {
 	s := openSite(t, patroni.Options{})
 	s.must(os.CopyFS(s.Example, os.DirFS(filepath.Join(harness.Built.Repository, "examples", e.name))))
@@ -81,6 +82,7 @@ func testEngine(t *testing.T, e engine) {
 	s.must(m.PowerOff(t.Context()))
 	c.wantNoLoss("the plug")
 	s.must(s.PowerOn(t.Context(), m))
+	s.must(s.Cluster.Node(m.Name).AwaitReady(t.Context()))
 
 	shell("echo '# changed' >>NAME.sh; instar apply NAME.hcl -yes")
 	c.wantNoLoss("the release")
@@ -88,15 +90,9 @@ func testEngine(t *testing.T, e engine) {
 	for _, m := range s.Machines[:patroni.Size] {
 		s.must(m.PowerOff(t.Context()))
 	}
-	var booting sync.WaitGroup
 	for _, m := range s.Machines[:patroni.Size] {
-		booting.Go(func() {
-			if err := s.PowerOn(t.Context(), m); err != nil {
-				t.Error(err)
-			}
-		})
+		s.must(s.PowerOn(t.Context(), m))
 	}
-	booting.Wait()
 	c.wantNoLoss("all plugs")
 }
 
@@ -106,6 +102,8 @@ type engineWriter struct {
 
 	mu           sync.Mutex
 	acknowledged []string
+
+	contact atomic.Int32 // counts the members that have not answered
 }
 
 // call runs a script with the names of a client's instance.
@@ -121,11 +119,12 @@ func (c *engineWriter) call(member, script string) (string, error) {
 }
 
 func (c *engineWriter) callPrimary(script string) (out string, err error) {
-	for i := range patroni.Size {
-		out, err = c.call(fmt.Sprint(c.name, "-", i+1), c.primary)
+	for range patroni.Size {
+		out, err = c.call(fmt.Sprint(c.name, "-", c.contact.Load()%patroni.Size+1), c.primary)
 		if err == nil {
 			return c.call(out, script)
 		}
+		c.contact.Add(1)
 	}
 	return out, err
 }

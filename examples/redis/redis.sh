@@ -15,8 +15,6 @@ sentinel myid $(echo "$me" | sha1sum | cut -c -40)
 sentinel monitor main $(elected || echo redis-1) 6379 2
 sentinel down-after-milliseconds main 5000
 sentinel failover-timeout main 10000
-sentinel auth-pass main $password
-requirepass $password
 END
 
 while true; do
@@ -43,7 +41,11 @@ replica-announce-ip $me
 replica-announce-port 6379
 $([ "$primary" = "$me" ] || echo "replicaof $primary 6379")
 END
-sed -i -E '/^(bind|port|dir) /d' sentinel.conf
+
+# Sentinel rewrites its file, and does not quote the password there. Only its state is kept.
+{ grep -P '^sentinel (?!auth-pass)' sentinel.conf; printf '%s %s\n' 'sentinel auth-pass main' "$password" requirepass "$password"; } >next.conf
+sync next.conf
+mv next.conf sentinel.conf
 redis-server sentinel.conf --sentinel --bind "$LISTEN" --port "$INSTAR_PORT_SENTINEL" &
 trap 'kill $(jobs -p) || true; wait' EXIT
 wait -n
