@@ -108,13 +108,10 @@ func (t *tunnel) run(fromClient, fromUp []byte) {
 	_ = t.client.Close()
 }
 
-// plain returns the TCP connection itself if there is no TLS, so that the kernel can copy the data.
+// plain returns the socket itself if there is no TLS, so that the kernel can copy the data.
 func plain(c net.Conn) net.Conn {
-	switch c := c.(type) {
-	case *client:
-		return c.TCPConn
-	case *socket.Conn:
-		return c.TCPConn
+	if c, ok := c.(*client); ok {
+		return c.Conn
 	}
 	return c
 }
@@ -144,9 +141,10 @@ const plainBuffer, tlsBuffer = 4 << 10, 32 << 10
 
 // forward is io.Copy, and calls begin and end around each piece.
 func forward(dst, src net.Conn, begin, end func()) error {
-	from, _ := src.(*net.TCPConn)
+	from, _ := src.(*socket.Conn)
+	to, _ := dst.(*socket.Conn)
 	size := tlsBuffer
-	if _, isPlain := dst.(*net.TCPConn); isPlain && from != nil {
+	if from != nil && to != nil {
 		size = plainBuffer
 	}
 
@@ -156,7 +154,7 @@ func forward(dst, src net.Conn, begin, end func()) error {
 			begin()
 			_, err = dst.Write(buffer[:n])
 			if err == nil && n == size && size == plainBuffer {
-				err = spliceReceived(dst, from)
+				err = spliceReceived(to.TCPConn, from.TCPConn)
 			}
 			end()
 		}
