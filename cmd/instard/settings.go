@@ -42,6 +42,9 @@ func isEdited(path string, running *nodeconfig.Config) bool {
 	if info, err := os.Stat(path); path == "" || err == nil && !info.IsDir() && !info.Mode().IsRegular() {
 		return false // a pipe can be read only once
 	}
+	if running.IsAt(path) {
+		return false
+	}
 
 	file, err := nodeconfig.Load(path)
 	return err != nil || !reflect.DeepEqual(file.Settings(), running.Settings())

@@ -1,6 +1,7 @@
 package nodeconfig
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"maps"
@@ -25,6 +26,20 @@ const maxFileBytes = 1 << 20
 // Load reads a file, or all *.hcl files of a directory in the order of their names as if they were
 // one. Problems of the content are an *Error.
 func Load(path string) (*Config, error) {
+	sources, err := readSources(path)
+	if err != nil {
+		return nil, err
+	}
+	return Parse(sources)
+}
+
+// IsAt reports whether the files at a path have the bytes from which c was parsed. It costs much less than Load.
+func (c *Config) IsAt(path string) bool {
+	sources, err := readSources(path)
+	return err == nil && maps.EqualFunc(sources, c.sources, bytes.Equal)
+}
+
+func readSources(path string) (map[string][]byte, error) {
 	names, err := filesOf(path)
 	if err != nil {
 		return nil, err
@@ -37,7 +52,7 @@ func Load(path string) (*Config, error) {
 			return nil, err
 		}
 	}
-	return Parse(sources)
+	return sources, nil
 }
 
 // Parse is Load for the contents of files, by name.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"os"
+	"runtime/debug"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/scanner"
@@ -46,6 +47,10 @@ func (m *Maker) readMachine(
 	if !m.Scanner.Installed() {
 		return core.Bill{}, core.Errorf(core.CodeUnsupported, "%w on node %s", scanner.ErrMissing, m.Node)
 	}
+
+	// This needs several times the memory of an idle daemon, which would collect its garbage only after minutes.
+	defer debug.FreeOSMemory()
+
 	if err := os.MkdirAll(m.Scratch, 0o700); err != nil {
 		return core.Bill{}, err
 	}
