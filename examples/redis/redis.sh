@@ -39,6 +39,7 @@ appendfsync always
 min-replicas-to-write 1
 replica-announce-ip $me
 replica-announce-port 6379
+replica-priority 0
 $([ "$primary" = "$me" ] || echo "replicaof $primary 6379")
 END
 
@@ -48,4 +49,12 @@ sync next.conf
 mv next.conf sentinel.conf
 redis-server sentinel.conf --sentinel --bind "$LISTEN" --port "$INSTAR_PORT_SENTINEL" &
 trap 'kill $(jobs -p) || true; wait' EXIT
+
+# After a restart, Sentinel cannot tell how old a replica's data is. So it may elect this member only when it has caught up.
+own() { redis-cli -h "$LISTEN" -p "$INSTAR_PORT_REDIS" "$@" 2>/dev/null; }
+until own info replication | grep -qE 'role:master|master_link_status:up'; do
+  [ "$(jobs -rp | wc -l)" = 2 ]
+  sleep 0.2
+done
+own config set replica-priority 100
 wait -n
