@@ -20,6 +20,7 @@ import (
 )
 
 // directSet has Redis with a direct port as a process, as a container, and on every node, and two callers on each node.
+// Its second release puts the containers into a project.
 const directSet = `
 variable "release" { default = "1" }
 locals {
@@ -38,6 +39,7 @@ service "plain" {
   CHECKED
 }
 service "boxed" {
+  project   = var.release == "1" ? null : "shop"
   instances = "single"
   artifact { source = local.image }
   compute "docker" { command = concat(local.redis, ["6379"]) }
@@ -78,6 +80,7 @@ service "caller" {
   rollout { bake = "0s" }
 }
 service "boxed-caller" {
+  project   = var.release == "1" ? null : "shop"
   instances = "every_node"
   names     = local.names
   grace     = "1s"
@@ -162,7 +165,7 @@ func (s *site) callers(m *machine.Machine) (process, container string) {
 		s.Fatalf("%s has no caller: %v", m.Name, err)
 	}
 	docker := "docker -H " + m.Engine.Endpoint
-	id := s.on(m, docker+" ps -q --filter label=instar.service=boxed-caller")
+	id := s.on(m, docker+" ps -q --latest --filter label=instar.service=boxed-caller")
 	return fmt.Sprintf("nsenter -m -t %d ", pids[0]), docker + " exec " + id + " "
 }
 

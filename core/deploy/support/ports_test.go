@@ -20,7 +20,8 @@ func TestRefusalsOfDirectPorts(t *testing.T) {
 		"listens, too":     func(s *Service, _ *core.Node) { s.Spec.Routes = []core.RouteSpec{{Listen: ":5432"}} },
 		"has prefer":       func(s *Service, _ *core.Node) { s.Spec.Routes = []core.RouteSpec{{Prefer: core.PreferNode}} },
 		"scales by requests": func(s *Service, _ *core.Node) {
-			s.Scale = &core.ScaleSpec{Targets: []core.ScaleTarget{{Measure: core.MeasureRequests}}}
+			s.Scale = &core.ScaleSpec{Targets: []core.ScaleTarget{{}}}
+			s.Scale.Targets[0].Measure = core.MeasureRequests
 		},
 	} {
 		node := core.Node{Format: core.Format, Name: "n1"}

@@ -68,6 +68,11 @@ service "once" {
   instances = "single"
 
   compute "docker" {}
+
+  port "sql" {
+    number = 5432
+    direct = true
+  }
 }
 service "watch" {
   instances = "every_node"
@@ -105,6 +110,7 @@ service "web" {
     number    = 8080
     called_at = 80
     early     = true
+    prefer    = "node"
     http      = true
   }
 
@@ -204,6 +210,7 @@ service "web" {
     hosts    = ["z.example.com", "a.example.com"]
     port     = "http"
     drain    = "5s"
+    prefer   = "node"
     compress = true
 
     redirect {

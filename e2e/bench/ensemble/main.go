@@ -9,8 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
-	"strconv"
+	"strings"
 
 	"github.com/instarhq/instar/e2e/bench/report"
 	"github.com/instarhq/instar/e2e/machine"
@@ -26,7 +25,8 @@ const (
 var (
 	bin     = flag.String("bin", "build/bin", "folder with the binaries")
 	rounds  = flag.Int("rounds", 3, "how often each case is measured")
-	seconds = flag.Int("seconds", 6, "how long pgbench runs in each round")
+	seconds = flag.Int("seconds", 10, "how long pgbench runs in each round")
+	only    = flag.String("only", "", "measure only the cases with this text in their name")
 )
 
 // trial is a case of the benchmark.
@@ -38,7 +38,8 @@ type trial struct {
 
 var trials = []trial{
 	{"release or switchover", "pause", "s", true, measureRelease},
-	{"pgbench", "throughput", "tx/s", false, measureThroughput},
+	{"pgbench by name", "throughput", "tx/s", false, measureByName},
+	{"pgbench by the route", "throughput", "tx/s", false, measureThroughput},
 	{"power cut", "pause", "s", true, measurePowerCut},
 }
 
@@ -76,6 +77,9 @@ func run(ctx context.Context) (err error) {
 	var rows []report.Row
 	var missed error
 	for _, t := range trials {
+		if !strings.Contains(t.name, *only) {
+			continue
+		}
 		medians, err := t.compare(ctx, [2]*patroni.Site{with, without})
 		if err != nil {
 			return fmt.Errorf("%s: %w", t.name, err)
@@ -157,21 +161,6 @@ func measurePauses(ctx context.Context, s *patroni.Site, event func(context.Cont
 		fmt.Println(" ", cost)
 	}
 	return cost.Outage().Seconds(), err
-}
-
-var rate = regexp.MustCompile(`tps = ([\d.]+)`)
-
-func measureThroughput(ctx context.Context, s *patroni.Site, _ patroni.Roles) (float64, error) {
-	out, err := pgbench(ctx, s, "--builtin", "simple-update", "--client", "8", "--time", strconv.Itoa(*seconds))
-	if err != nil {
-		return 0, err
-	}
-
-	match := rate.FindStringSubmatch(out)
-	if match == nil {
-		return 0, fmt.Errorf("pgbench has printed no rate: %s", out)
-	}
-	return strconv.ParseFloat(match[1], 64)
 }
 
 func pgbench(ctx context.Context, s *patroni.Site, args ...string) (string, error) {
