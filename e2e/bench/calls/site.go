@@ -34,7 +34,7 @@ var servers = []server{
 	{
 		"postgres", 5400, "initdb -D data -U postgres -A trust --no-sync; echo host all all all trust >>data/pg_hba.conf; " +
 			"exec postgres -D data -k '' -h $LISTEN -p $INSTAR_PORT_MAIN",
-		func(int) string { return fmt.Sprint("pgbench -U postgres -n -S -T ", *seconds) },
+		func(int) string { return fmt.Sprint("pgbench -n -S -T ", *seconds) },
 		regexp.MustCompile(`tps = ([\d.]+)`),
 	},
 }
@@ -97,7 +97,7 @@ func (s *site) start(ctx context.Context) error {
 		s.callers[host == 1] = pids[0]
 	}
 
-	const fill = "pgbench -i -U postgres -h postgres-direct -p 5400 && pgbench -i -U postgres -h postgres -p 5401"
+	const fill = "pgbench -i -h postgres-direct -p 5400 && pgbench -i -h postgres -p 5401"
 	if _, err := machine.Execute(ctx, s.asCaller(true, fill)...); err != nil {
 		return err
 	}
@@ -160,7 +160,8 @@ func (s *site) address(t trial, way int) (host string, port int) {
 
 // asCaller returns the command line that runs a script with the network and the names of an instance.
 func (s *site) asCaller(isLocal bool, script string) []string {
-	return []string{"nsenter", "--mount", "--net", "--target", strconv.Itoa(s.callers[isLocal]), "sh", "-ec", script}
+	pid := strconv.Itoa(s.callers[isLocal])
+	return []string{"nsenter", "--mount", "--net", "--target", pid, "env", "PGUSER=postgres", "sh", "-ec", script}
 }
 
 func (s *site) close() error {
