@@ -18,7 +18,7 @@ import (
 const countsInvoices = `sed -i '/task "account"/i task "invoices" {\
 when = "drill"\
 command = ["sh", "-c", "psql -d app -Atc \\"select count(*) from invoices\\" | grep -x 1000"]\
-}' postgres.hcl`
+}' db.hcl`
 
 // patroniSite runs examples/postgres. Its judge is psql.
 type patroniSite struct {

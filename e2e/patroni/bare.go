@@ -7,7 +7,6 @@ import (
 	"os/exec"
 	"path/filepath"
 
-	"github.com/instarhq/instar/e2e/images"
 	"github.com/instarhq/instar/e2e/machine"
 )
 
@@ -15,31 +14,22 @@ import (
 const barePort = "6432"
 
 // bareCommand returns a script that runs on a machine without instar, with the names and variables of the example.
-func (s *Site) bareCommand(ctx context.Context, m *machine.Machine, script string) (*exec.Cmd, error) {
-	bin, err := images.PostgresPrograms()
-	if err != nil {
-		return nil, err
-	}
-
-	line := m.Wrap("unshare", "--mount", "--ipc", "sh", "-ec", `mount --bind hosts /etc/hosts
+func (s *Site) bareCommand(ctx context.Context, m *machine.Machine, script string) *exec.Cmd {
+	line := s.Wrap(m, "unshare", "--mount", "sh", "-ec", `mount --bind hosts /etc/hosts
 		exec setpriv --reuid nobody --regid nogroup --clear-groups sh -ec "$0"`, script)
 	command := exec.CommandContext(ctx, line[0], line[1:]...)
 	command.Dir = filepath.Join(s.Dir, m.Name)
 	command.Env = []string{
-		"PATH=" + bin + ":/usr/sbin:/usr/bin", "HOME=" + command.Dir, "LISTEN=0.0.0.0", fmt.Sprint("HOST=", m.Host),
+		"PATH=/usr/lib/postgresql/17/bin:/usr/sbin:/usr/bin", "POSTGRES=17", "ETCD_API=3",
+		"HOME=" + command.Dir, "LISTEN=0.0.0.0", fmt.Sprint("HOST=", m.Host), "INSTAR_PORT_EMPTY=2381",
 		"INSTAR_PORT_CLIENT=2379", "INSTAR_PORT_PEER=2380", "INSTAR_PORT_SQL=5432", "INSTAR_PORT_API=8008",
 		"APP_PASSWORD=" + s.Password,
 	}
-	return command, nil
+	return command
 }
 
 func (s *Site) runBare(ctx context.Context, script string) error {
-	command, err := s.bareCommand(ctx, s.powered(), script)
-	if err != nil {
-		return err
-	}
-
-	out, err := command.CombinedOutput()
+	out, err := s.bareCommand(ctx, s.powered(), script).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("%s: %w\n%s", script, err, out)
 	}
@@ -71,13 +61,10 @@ func (s *Site) deployBare(ctx context.Context) error {
 
 // startBare starts the programs of a machine. They run until it loses its power.
 func (s *Site) startBare(m *machine.Machine) error {
-	command, err := s.bareCommand(context.Background(), m, `
+	command := s.bareCommand(context.Background(), m, `
 		INSTAR_SERVICE=etcd-$HOST sh -e etcd.sh &
 		INSTAR_SERVICE=pg-$HOST sh patroni.sh patroni &
 		INSTAR_PORT_SQL=`+barePort+` haproxy -db -f haproxy.cfg &`)
-	if err != nil {
-		return err
-	}
 
 	log, err := os.OpenFile(command.Dir+".log", os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {

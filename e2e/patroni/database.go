@@ -85,6 +85,17 @@ func (s *Site) Query(ctx context.Context, statement string) (string, error) {
 	return s.QueryAt(ctx, s.URL(s.powered()), statement)
 }
 
+// QueryAsSuperuser is Query with the key.
+func (s *Site) QueryAsSuperuser(ctx context.Context, statement string) (string, error) {
+	key := filepath.Join(s.Example, "key.pem")
+	if err := os.Chmod(key, 0o600); err != nil {
+		return "", err
+	}
+	address := s.URL(s.powered())
+	address.User, address.RawQuery = url.User("postgres"), "sslmode=require&sslcert="+key+"&sslkey="+key
+	return s.QueryAt(ctx, address, statement)
+}
+
 // QueryAt is Query with another machine or account.
 func (s *Site) QueryAt(ctx context.Context, address *url.URL, statement string) (string, error) {
 	db, err := s.connect(address, timeout)
@@ -138,15 +149,8 @@ const standbysQuery = `select string_agg(application_name, ' ' order by sync_sta
 
 // AwaitRoles waits until the primary streams to both other members, and Patroni would promote one of them.
 func (s *Site) AwaitRoles(ctx context.Context) (roles Roles, err error) {
-	key := filepath.Join(s.Example, "key.pem")
-	if err := os.Chmod(key, 0o600); err != nil {
-		return roles, err
-	}
-	address := s.URL(s.powered())
-	address.User, address.RawQuery = url.User("postgres"), "sslmode=require&sslcert="+key+"&sslkey="+key
-
 	err = await(ctx, "a primary with two standbys", func() error {
-		text, err := s.QueryAt(ctx, address, standbysQuery)
+		text, err := s.QueryAsSuperuser(ctx, standbysQuery)
 		if err != nil {
 			return err
 		}

@@ -30,6 +30,8 @@ type Options struct {
 	Bin    string // the folder with instar's binaries; empty: the example's scripts run without instar
 	Docker bool   // the machines have Docker instead of the process driver
 	Config string // added to the configuration of each node
+	// Debian12 leaves the machines with the programs of this one until UpgradeDebian.
+	Debian12 bool
 }
 
 // Site is a LAN without a way out. Call Close at the end, also after an error of Open.
@@ -43,6 +45,7 @@ type Site struct {
 	Cluster  *node.Cluster      // nil without instar
 
 	releases int
+	usr      string // the programs of Debian 13; empty: the machines lack them
 }
 
 // Open starts the machines, and forms instar's cluster.
@@ -51,16 +54,18 @@ func Open(ctx context.Context, options Options) (s *Site, err error) {
 	if err := s.copyExample(); err != nil {
 		return s, err
 	}
+	if !s.Docker && !s.Debian12 {
+		if err := s.UpgradeDebian(ctx); err != nil {
+			return s, err
+		}
+	}
 	if err := s.createMachines(ctx); err != nil || s.Bin == "" {
 		return s, err
 	}
 
 	s.Cluster, err = node.StartCluster(ctx, node.ClusterOptions{
 		Bin: s.Bin, Dir: s.Dir, Voters: Size, Host: s.Lab.Address, Port: 4748, NodeConfig: s.nodeConfig,
-		// The shared memory of PostgreSQL must end with the machine.
-		Wrap: func(i int, command []string) []string {
-			return append(s.Machines[i-1].Wrap("unshare", "--ipc"), command...)
-		},
+		Wrap: func(i int, command []string) []string { return s.Wrap(s.Machines[i-1], command...) },
 	})
 	return s, err
 }
@@ -102,7 +107,7 @@ func (s *Site) createMachines(ctx context.Context) (err error) {
 }
 
 func (s *Site) nodeConfig(host int) string {
-	compute := `compute "process" "local" {}`
+	compute := `compute "process" "local" { allowed_users = ["postgres"] }`
 	if s.Docker {
 		compute = fmt.Sprintf(`compute "docker" "local" { endpoint = %q }`, s.Machines[host-1].Engine.Endpoint)
 	}
@@ -163,18 +168,28 @@ func (s *Site) Write(name, text string) error {
 const Installation = `./new-key >key.pem
 instar secret set pg-key <key.pem
 instar secret set pg-password <password
-instar apply postgres.hcl -yes
+echo '# none' | instar secret set pg-archive
+instar apply . -yes
 `
 
 // Deploy starts the example, waits until it can lose a machine, and creates the table orders.
-func (s *Site) Deploy(ctx context.Context) (err error) {
+func (s *Site) Deploy(ctx context.Context) error { return s.DeployBy(ctx, Installation) }
+
+// DeployWithArchive is Deploy with the archive of archive.conf, which saves the release of Archiving.
+func (s *Site) DeployWithArchive(ctx context.Context) error {
+	secrets, _, _ := strings.Cut(Installation, "echo")
+	return s.DeployBy(ctx, secrets+Archiving)
+}
+
+// DeployBy is Deploy with other commands.
+func (s *Site) DeployBy(ctx context.Context, commands string) (err error) {
 	if err := s.Write("password", s.Password); err != nil {
 		return err
 	}
 	if s.Cluster == nil {
 		err = s.deployBare(ctx)
 	} else {
-		_, err = s.Shell(ctx, Installation)
+		_, err = s.Shell(ctx, commands)
 	}
 	if err != nil {
 		return err
@@ -192,7 +207,7 @@ func (s *Site) Release(ctx context.Context) (string, error) {
 	s.releases++
 	want := fmt.Sprint(4+s.releases, "MB")
 	out, err := s.Shell(ctx, `sed -i 's/work_mem: [0-9]*MB/work_mem: `+want+`/' patroni.sh
-		instar apply postgres.hcl -yes`)
+		instar apply . -yes`)
 	if err != nil {
 		return out, err
 	}
@@ -224,7 +239,8 @@ func (s *Site) Logs() string {
 	if s.Cluster != nil {
 		script = strings.Join([]string{
 			"set +e; instar status",
-			`for name in {pg,etcd}-{1,2,3} db; do echo "== $name"; instar status $name; instar logs $name -tail 600; done`,
+			`for file in pg*.hcl etcd db; do name=${file%.hcl}; echo "== $name"`,
+			"instar status $name; instar logs $name -all -tail 1500; done",
 			script,
 		}, "\n")
 	}

@@ -19,6 +19,8 @@ const (
 	shortestPause = 500 * time.Millisecond // between two acknowledgements
 )
 
+const numbersQuery = "select string_agg(number::text, ' ') from orders"
+
 var errUnanswered = errors.New("a write has no answer yet")
 
 // write is one insert. Its number is its index.
@@ -34,6 +36,7 @@ type Writer struct {
 	pools   []*sql.DB // by machine
 	stop    context.CancelFunc
 	running sync.WaitGroup
+	open    sync.RWMutex // each insert holds it for reading
 
 	mu      sync.Mutex
 	writes  []write
@@ -104,6 +107,9 @@ func (w *Writer) run(ctx context.Context) {
 }
 
 func (w *Writer) insert(ctx context.Context, pool *sql.DB) {
+	w.open.RLock()
+	defer w.open.RUnlock()
+
 	w.mu.Lock()
 	number := len(w.writes)
 	w.writes = append(w.writes, write{err: errUnanswered})
@@ -160,7 +166,7 @@ func (w *Writer) Measure(ctx context.Context) (Cost, error) {
 
 	var stored string
 	err = await(ctx, "the stored numbers", func() (err error) {
-		stored, err = w.site.Query(ctx, "select string_agg(number::text, ' ') from orders")
+		stored, err = w.site.Query(ctx, numbersQuery)
 		return err
 	})
 	if err != nil {
@@ -202,6 +208,40 @@ func costOf(writes []write) (cost Cost) {
 		}
 	}
 	return cost
+}
+
+// Moment is the writer's list at a time at which no insert was under way.
+type Moment struct {
+	Time   time.Time
+	writes []write
+}
+
+// Mark returns the current moment. The inserts go on at once.
+func (w *Writer) Mark() Moment {
+	w.open.Lock()
+	defer w.open.Unlock()
+	return Moment{Time: time.Now(), writes: w.list()}
+}
+
+// CheckHas fails if the table lacks a write that was acknowledged before a moment.
+func (s *Site) CheckHas(ctx context.Context, m Moment) error {
+	stored, err := s.Query(ctx, numbersQuery)
+	if err != nil {
+		return err
+	}
+	return checkStored(m.writes, stored)
+}
+
+// CheckIsAt is CheckHas, and also fails if the table has a later write. An earlier one that failed may be there.
+func (s *Site) CheckIsAt(ctx context.Context, m Moment) error {
+	later, err := s.Query(ctx, fmt.Sprint(numbersQuery, " where number >= ", len(m.writes)))
+	if err != nil {
+		return err
+	}
+	if later != "" {
+		return fmt.Errorf("the table has writes from after %s: %s", m.Time, later)
+	}
+	return s.CheckHas(ctx, m)
 }
 
 // ErrLost says that the table lacks an acknowledged write.

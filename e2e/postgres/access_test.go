@@ -12,8 +12,8 @@ import (
 	"github.com/instarhq/instar/e2e/patroni"
 )
 
-// listener finds the ports of etcd, Patroni and containers in the output of ss.
-var listener = regexp.MustCompile(`:(\d+) .*"(?:etcd|patroni|docker-proxy)"`)
+// listener finds the addresses of etcd, Patroni and containers in the output of ss.
+var listener = regexp.MustCompile(`([\d.]+:\d+) .*"(?:etcd|openssl|patroni|docker-proxy)"`)
 
 // deployWhileAskingPorts asks each port without the key as soon as it is open, and again at the end.
 func (s *site) deployWhileAskingPorts() {
@@ -29,7 +29,7 @@ func (s *site) deployWhileAskingPorts() {
 
 	late := map[string]bool{}
 	s.askPorts(late)
-	if want := 3 * patroni.Size; len(early) < want || len(late) != want {
+	if want := 4 * patroni.Size; len(early) < want || len(late) != want {
 		s.Errorf("want %d ports that answer with the key; at the start: %v; now: %v", want, early, late)
 	}
 
@@ -47,7 +47,7 @@ func (s *site) askPorts(serving map[string]bool) {
 		s.must(err)
 
 		for _, match := range listener.FindAllStringSubmatch(sockets, -1) {
-			port, target := m.Name+":"+match[1], "://127.0.0.1:"+match[1]+"/version"
+			port, target := m.Name+":"+match[1], "://"+match[1]+"/version"
 			if serving[port] {
 				continue
 			}

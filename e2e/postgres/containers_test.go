@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/instarhq/instar/e2e/distro"
 	"github.com/instarhq/instar/e2e/patroni"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk/kit/waittest"
@@ -27,7 +26,7 @@ func TestContainersOfDebian13(t *testing.T) {
 
 // buildImage gives the image to all engines. They have no way out, so its base has the Dockerfile's packages already.
 func (s *site) buildImage() {
-	archive, err := distro.Archive(s.Context(), "trixie", strings.Fields(s.shell("grep patroni Dockerfile"))...)
+	archive, err := s.Debian13(s.Context())
 	s.must(err)
 
 	// PostgreSQL's compiler would be a third of the image.

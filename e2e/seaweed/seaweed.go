@@ -88,6 +88,12 @@ func (s *Server) Close() {
 	_ = s.process.Wait()         // the error is the signal
 }
 
+// CreateBucket is for clients that do not create theirs.
+func (s *Server) CreateBucket(ctx context.Context, name string) error {
+	_, err := request(ctx, http.MethodPut, s.filer+"/buckets/"+name+"/created", []byte("yes"))
+	return err
+}
+
 // Change lets edit change the bytes of an object, whose path begins with its bucket.
 func (s *Server) Change(ctx context.Context, path string, edit func([]byte)) error {
 	data, err := request(ctx, http.MethodGet, s.filer+"/buckets/"+path, nil)

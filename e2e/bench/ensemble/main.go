@@ -1,5 +1,5 @@
 // Command ensemble runs examples/postgres with instar, and its scripts without instar. It measures in turn how long
-// writes pause for a power cut and for a release, and the throughput. It needs root.
+// writes pause for a power cut and for a release, and the throughput; then the archive. It needs root.
 package main
 
 import (
@@ -54,7 +54,7 @@ func main() {
 	}
 }
 
-func run(ctx context.Context) (err error) {
+func run(ctx context.Context) error {
 	if *rounds < 1 {
 		return errors.New("-rounds must be at least 1")
 	}
@@ -63,6 +63,13 @@ func run(ctx context.Context) (err error) {
 		return err
 	}
 
+	if !*onlyArchive {
+		err = runTrials(ctx, programs)
+	}
+	return errors.Join(err, runArchive(ctx, programs))
+}
+
+func runTrials(ctx context.Context, programs string) (err error) {
 	with, err := start(ctx, patroni.Options{Bin: programs})
 	defer func() { err = errors.Join(err, with.Close()) }()
 	if err != nil {

@@ -1,0 +1,29 @@
+#!/bin/bash
+# Copies all roles and databases of the ensemble in the variable copy_from into this one, which must be empty.
+set -euo pipefail
+fail() { echo "error: $*" >&2; exit 1; }
+sql() { psql -XAtq -v ON_ERROR_STOP=1 "$@"; }
+old='host=old-1,old-2,old-3' new=host=$INSTAR_SERVICE
+export PGTARGETSESSIONATTRS=primary PGCONNECT_TIMEOUT=10
+
+grep -qw old-1 /etc/hosts || fail "apply this ensemble with -var copy_from=NAME first"
+databases=$(sql "$new" -c "select count(*) from pg_database where not datistemplate")
+[ "$databases" = 1 ] || fail "this ensemble has data already; make a new one"
+
+# A write after the start of the dump would be lost. So the old database takes no clients, unless the copy fails.
+open='alter database app connection limit -1'
+trap 'sql "$old" -c "$open"' EXIT
+sql "$old" -c 'alter database app connection limit 0'
+clients="select count(pg_terminate_backend(pid)) from pg_stat_activity
+  where datname = 'app' and backend_type = 'client backend'"
+left=some
+until [ "$left" = 0 ]; do
+  sleep 1 # a client that has just passed the limit is not listed yet
+  left=$(sql "$old" -c "$clients")
+done
+
+pg_dumpall -d "$old" | sed '0,/^CREATE ROLE postgres;$/{//d}' | sql "$new" >/dev/null
+sql "$new" -c "$open"
+vacuumdb --host "$INSTAR_SERVICE" --all --analyze-only
+trap - EXIT
+echo "all is copied, and the old database app stays closed"
