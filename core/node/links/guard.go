@@ -137,10 +137,14 @@ func (l *Links) isLinkPort(number int) bool {
 	return false
 }
 
-// isLive reports whether an instance runs, or still may start.
+// isLive reports whether an instance runs, or still may start. A task that is kept for its output counts, because its
+// driver still reserves its ports.
 func isLive(view *state.View, id string) bool {
-	_, exists := state.Instances.Get(view, id)
+	inst, exists := state.Instances.Get(view, id)
 	status, _ := state.InstanceStatuses.Get(view, id)
+	if inst.Run != "" {
+		return status.Phase != core.InstanceGone
+	}
 	return exists && !status.Phase.Over()
 }
 
