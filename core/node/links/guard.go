@@ -104,7 +104,7 @@ func isContainer(view *state.View, inst *core.Instance) bool {
 func (l *Links) chooseNumber(view *state.View, inst *core.Instance, port core.Port) (int, error) {
 	guards := l.ensureDirect().Guards
 	isFree := func(number int) bool {
-		return !isLive(view, guards[uint16(number)].Instance) && !l.isLinkPort(number) && tryListen("", number) == nil
+		return !holdsPorts(view, guards[uint16(number)].Instance) && !l.isLinkPort(number) && tryListen("", number) == nil
 	}
 
 	// The guard of a number that is in use would cut off the clients of another program.
@@ -137,15 +137,17 @@ func (l *Links) isLinkPort(number int) bool {
 	return false
 }
 
-// isLive reports whether an instance runs, or still may start. A task that is kept for its output counts, because its
-// driver still reserves its ports.
+// isLive reports whether an instance runs, or still may start.
 func isLive(view *state.View, id string) bool {
-	inst, exists := state.Instances.Get(view, id)
 	status, _ := state.InstanceStatuses.Get(view, id)
-	if inst.Run != "" {
-		return status.Phase != core.InstanceGone
-	}
-	return exists && !status.Phase.Over()
+	return holdsPorts(view, id) && !status.Phase.Over()
+}
+
+// holdsPorts reports whether an instance is not destroyed yet. A driver also reserves the ports of one that has ended.
+func holdsPorts(view *state.View, id string) bool {
+	_, exists := state.Instances.Get(view, id)
+	status, _ := state.InstanceStatuses.Get(view, id)
+	return exists && status.Phase != core.InstanceGone
 }
 
 // neededGuards returns the guards that this node must have now.
@@ -167,7 +169,7 @@ func (l *Links) neededGuards(view *state.View, before map[uint16]guard) map[uint
 
 	// An instance that the leader has given up may still run.
 	for number, g := range before {
-		if isLive(view, g.Instance) || g.isInUse(number) {
+		if holdsPorts(view, g.Instance) || g.isInUse(number) {
 			guards[number] = g
 		}
 	}
