@@ -66,6 +66,9 @@ func run(ctx context.Context) error {
 	if !*onlyArchive {
 		err = runTrials(ctx, programs)
 	}
+	if *only != "" {
+		return err
+	}
 	return errors.Join(err, runArchive(ctx, programs))
 }
 
