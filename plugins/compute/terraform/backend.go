@@ -128,13 +128,18 @@ func (j *job) selectRemote(ctx context.Context, tf *tfexec.Terraform) (bool, err
 		return false, err
 	}
 	unsaved := filepath.Join(j.Dir, workDir, unsavedState)
-	if _, err := os.Stat(unsaved); errors.Is(err, os.ErrNotExist) {
+	if !j.hasUnsavedState() {
 		return true, nil
 	}
 	if err := tf.StatePush(ctx, unsaved, tfexec.Force(true), tfexec.Lock(false)); err != nil { // its own lock may be left
 		return false, err
 	}
 	return true, os.Remove(unsaved)
+}
+
+func (j *job) hasUnsavedState() bool {
+	_, err := os.Stat(filepath.Join(j.Dir, workDir, unsavedState))
+	return !errors.Is(err, os.ErrNotExist)
 }
 
 // removeRemote removes the workspace of an instance of which nothing is left.
@@ -290,7 +295,7 @@ func (t *target) adoptOne(ctx context.Context, tf *tfexec.Terraform, workspace, 
 		return err
 	}
 	if !complete {
-		r = result{Error: interrupted, At: time.Now().UTC()}
+		r = result{Error: interrupted, Killed: true, At: time.Now().UTC()}
 	}
 	packed, err := base64.StdEncoding.DecodeString(remote.Folder)
 	if err != nil {

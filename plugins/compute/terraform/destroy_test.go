@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -140,5 +141,50 @@ func TestTargetIsUnhealthyWhileTheBackendRefuses(t *testing.T) {
 	})
 	if !errors.Is(err, recovered) || !strings.Contains(reasons[0], "the backend of the states") {
 		t.Errorf("%v, after %q", err, reasons)
+	}
+}
+
+// A backend gets the state at most every 20 seconds, so it lacks what terraform has created just before a kill.
+func TestI16ResourcesOutsideTheStateAreNamed(t *testing.T) {
+	soak.Only(t)
+	const kill = "kill -9 $PPID"
+	for name, c := range map[string]struct {
+		command    string
+		movesLease bool
+		want       string
+	}{
+		"killed":                  {kill, false, "terraform_data.second"},
+		"killed, on another node": {kill, true, "terraform_data.first, terraform_data.second"},
+		"failed, on another node": {"false", true, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, backend := flakyBackend(t)
+			if c.movesLease {
+				delete(backend["backend"].(map[string]string), "use_lockfile") // an operator has to remove such a lock
+			}
+			d := open(t, t.TempDir(), backend)
+			s := spec(t, d, "pair", "w-1")
+			s.Config = json.RawMessage(`{"inputs": {"command": "` + c.command + `"}}`)
+			if i, err := d.Create(t.Context(), s); err != nil || i.State != sdk.StateExited {
+				t.Fatalf("%+v, %v", i, err)
+			}
+			if c.movesLease {
+				d = open(t, t.TempDir(), backend)
+			}
+
+			if c.want != "" {
+				message := ""
+				for range 2 { // a repeated call must not forget them
+					message = fmt.Sprint(d.Destroy(t.Context(), s.ID, 0))
+					if !strings.Contains(message, c.want) || !strings.Contains(message, "terraform_data.first") {
+						t.Fatalf("Destroy: %s", message)
+					}
+				}
+				t.Log(message)
+				_, file, _ := strings.Cut(message, "touch ")
+				must(t, os.WriteFile(file, nil, 0o600))
+			}
+			must(t, d.Destroy(t.Context(), s.ID, 0))
+		})
 	}
 }

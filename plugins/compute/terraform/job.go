@@ -58,6 +58,7 @@ type result struct {
 	Error     string            `json:"error,omitempty"`
 	Refused   bool              `json:"refused,omitempty"` // nothing was applied, because of the module or its inputs
 	Nothing   bool              `json:"nothing,omitempty"` // nothing was applied
+	Killed    bool              `json:"killed,omitempty"`  // the state may lack resources
 	Addresses map[string]string `json:"addresses,omitempty"`
 	Zone      string            `json:"zone,omitempty"`
 	At        time.Time         `json:"at"`
@@ -151,7 +152,12 @@ func (j *job) apply(ctx context.Context, log io.Writer) result {
 		return result{Error: err.Error(), Nothing: true}
 	}
 	if err := tf.ApplyJSON(ctx, out, tfexec.DirOrPlan(planFile)); err != nil {
-		return result{Error: out.explain(err)}
+		// Terraform reports its errors after it has stored the state.
+		r := result{Error: out.explain(err), Killed: len(out.errors) == 0, At: time.Now().UTC()}
+		if !r.Killed && !j.hasUnsavedState() {
+			_ = j.endRemote(ctx, tf, out, r) // otherwise another node takes the failure for a kill
+		}
+		return r
 	}
 	tf.SetStdout(io.Discard) // ApplyJSON has set it to the log, which must not have sensitive outputs
 	outputs, err := tf.Output(ctx)
@@ -208,7 +214,7 @@ func (j *job) destroy(ctx context.Context, log io.Writer) result {
 		exists, err = j.selectRemote(ctx, tf)
 	}
 	if err == nil && exists {
-		err = j.destroyAll(ctx, tf, out)
+		err = j.destroyAndAccount(ctx, tf, out)
 	}
 	if err == nil {
 		err = j.removeRemote(ctx, tf)

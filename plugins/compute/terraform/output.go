@@ -19,6 +19,7 @@ type message struct {
 	Type       string      `json:"type"`
 	Diagnostic *diagnostic `json:"diagnostic"`
 	Change     *change     `json:"change"`
+	Hook       change      `json:"hook"`
 }
 
 type change struct {
@@ -26,6 +27,7 @@ type change struct {
 		Address string `json:"addr"`
 	} `json:"resource"`
 	Action string `json:"action"`
+	ID     string `json:"id_value"` // only in the hook of a completed change
 }
 
 type diagnostic struct {

@@ -261,6 +261,7 @@ func TestKilledWithALock(t *testing.T) {
 	}) {
 		t.Errorf("there is no lock, so this test has tested nothing: %q", keys)
 	}
+	must(t, os.WriteFile(filepath.Join(folder, "checked"), nil, 0o600))
 	if err := d.Destroy(t.Context(), "w-1", 0); err != nil {
 		t.Fatal(err)
 	}

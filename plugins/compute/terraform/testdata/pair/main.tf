@@ -1,0 +1,13 @@
+# Creates one resource. While it creates the second one, it runs a command.
+
+variable "command" { type = string }
+
+resource "terraform_data" "first" {}
+
+resource "terraform_data" "second" {
+  input = terraform_data.first.id
+
+  provisioner "local-exec" {
+    command = var.command
+  }
+}
