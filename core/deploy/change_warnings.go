@@ -95,7 +95,7 @@ func describeMissingCertificates(r state.Reader, s *core.Spec) (lines []string) 
 		if !route.TLS.IsManaged() {
 			continue
 		}
-		c, _ := state.Certificates.Get(r, route.Host)
+		c, _ := state.Certificates.Get(r, state.CertificateHost(r, route))
 		var line string
 		switch {
 		case c.Value != 0:

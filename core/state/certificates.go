@@ -7,8 +7,47 @@ import (
 )
 
 // ManagedRoutes returns the routes with a certificate from a certificate authority. It includes the future routes of
-// running rollouts.
+// running rollouts. A route that uses the certificate of a wildcard has the Host and the TLS of that.
 func ManagedRoutes(r Reader) []core.RouteSpec {
+	routes := declaredManagedRoutes(r)
+	wildcards := slices.DeleteFunc(slices.Clone(routes), func(s core.RouteSpec) bool { return !s.HasWildcard() })
+	for i := range routes {
+		if w := findWildcard(wildcards, &routes[i]); w != nil && canUseWildcard(r, routes[i].Host) {
+			routes[i].Host, routes[i].TLS = w.Host, w.TLS
+		}
+	}
+	return routes
+}
+
+// CertificateHost returns the host whose certificate a route uses: its own, or a wildcard. Authorities limit the
+// certificates of a domain, and each copy of an environment has a new host.
+func CertificateHost(r Reader, route *core.RouteSpec) string {
+	if canUseWildcard(r, route.Host) && findWildcard(declaredManagedRoutes(r), route) != nil {
+		return core.WildcardOf(route.Host)
+	}
+	return route.Host
+}
+
+// canUseWildcard reports whether a certificate has been issued for the wildcard of a host, and none for the host. Nodes
+// of an older level would wait for one of the host.
+func canUseWildcard(r Reader, host string) bool {
+	own, _ := Certificates.Get(r, host)
+	wildcard, _ := Certificates.Get(r, core.WildcardOf(host))
+	return own.Value == 0 && wildcard.Value != 0 && HasLevel(r, core.LevelWhole)
+}
+
+// findWildcard returns the route for the wildcard of a route's host. It must be on all targets of that route, so that
+// no further node gets its private key.
+func findWildcard(among []core.RouteSpec, route *core.RouteSpec) *core.RouteSpec {
+	for i := range among {
+		if w := &among[i]; w.Host == core.WildcardOf(route.Host) && w.IsCarriedBy(route.Driver, route.Target) {
+			return w
+		}
+	}
+	return nil
+}
+
+func declaredManagedRoutes(r Reader) []core.RouteSpec {
 	var found []core.RouteSpec
 	add := func(route *core.RouteSpec) {
 		if route.TLS.IsManaged() {

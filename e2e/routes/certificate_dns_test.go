@@ -3,6 +3,7 @@ package routes
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"net"
 	"net/http"
@@ -158,6 +159,23 @@ basic_auth { secret = "users" }`))
 	if len(left) != 1 || !strings.Contains(left[0].String(), "other") {
 		t.Errorf("the zone has %v, want only the record that it had before", left)
 	}
+
+	// A new host below the wildcard orders nothing, follows its renewal, and gets its own certificate after its end.
+	served := func() *x509.Certificate {
+		res, err := worker.Get("https://branch.b.example/")
+		harness.FailOn(t, err)
+		_ = res.Body.Close()
+		return res.TLS.PeerCertificates[0]
+	}
+	s.must(0, "apply", "-yes", declare("copy", `host = "branch.b.example"`))
+	first := served()
+	if list := s.must(0, "certificate", "list"); first.DNSNames[0] != "*.b.example" || strings.Contains(list, "branch.") {
+		t.Errorf("the new host has a certificate for %q:\n%s", first.DNSNames, list)
+	}
+	s.must(0, "certificate", "renew", "*.b.example", "-wait")
+	s.until("the renewed wildcard", func() bool { return !served().Equal(first) })
+	s.must(0, "service", "delete", "-yes", "web")
+	s.until("a certificate of its own", func() bool { return served().DNSNames[0] == "branch.b.example" })
 
 	s.must(0, "apply", "-yes", "-detach", declare("bad", `hosts = ["wrong.b.example", "*.d.example", "away.b.example"]`))
 	s.until("the reasons of the failures", func() bool {

@@ -50,7 +50,7 @@ func (c *carrier) addCertificate(route *core.Route) (*core.Route, error) {
 	case route.IsTLSChallenge():
 		path, err = c.agent.writeChallengeCertificate(route)
 	case route.Spec.TLS.IsManaged():
-		path, err = c.agent.updateCertificateFile(c.ctx, route.Spec.Host)
+		path, err = c.agent.updateCertificateFile(c.ctx, &route.Spec)
 	default:
 		return route, nil
 	}
@@ -64,13 +64,12 @@ func (c *carrier) addCertificate(route *core.Route) (*core.Route, error) {
 
 // updateCertificateFile writes the current certificate for a host to its file, and gives the file's path. If that fails
 // and the file has the previous certificate, it gives the path and the error; without a file the path is empty.
-func (a *Agent) updateCertificateFile(ctx context.Context, host string) (path string, err error) {
+func (a *Agent) updateCertificateFile(ctx context.Context, route *core.RouteSpec) (path string, err error) {
 	view := a.view()
-	desired, _ := state.Certificates.Get(view, host)
-	value, _ := state.SecretValues.Get(view, core.SecretValueID(core.CertificateSecret(host), desired.Value))
-	if desired.Value == 0 {
-		return "", explainNoCertificate(&desired, host)
-	}
+	// The file is that of the route's host, so its path stays when another certificate takes over.
+	host, issuedFor := route.Host, state.CertificateHost(view, route)
+	desired, _ := state.Certificates.Get(view, issuedFor)
+	value, _ := state.SecretValues.Get(view, core.SecretValueID(core.CertificateSecret(issuedFor), desired.Value))
 	c := &a.certificates
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -78,12 +77,18 @@ func (a *Agent) updateCertificateFile(ctx context.Context, host string) (path st
 		return "", err
 	}
 	path = c.folder.Path(host, 0)
+	if desired.Value == 0 {
+		if _, missing := os.Stat(path); missing != nil {
+			path = ""
+		}
+		return path, explainNoCertificate(&desired, host) // the file may have a wildcard whose route was removed
+	}
 	if c.written[host] == value.ID {
 		return path, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	data, err := a.cfg.Certificates.Get(ctx, host, desired.Value)
+	data, err := a.cfg.Certificates.Get(ctx, issuedFor, desired.Value)
 	if err == nil {
 		err = c.write(host, path, data)
 	}
@@ -205,7 +210,9 @@ func (a *Agent) wakeCertificateRoutes(view *state.View, host string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for key, c := range a.carriers {
-		if route, ok := state.Routes.Get(view, key.route); ok && route.Spec.Host == host && route.Spec.TLS.IsManaged() {
+		route, _ := state.Routes.Get(view, key.route)
+		isCovered := route.Spec.Host == host || core.WildcardOf(route.Spec.Host) == host
+		if isCovered && route.Spec.TLS.IsManaged() {
 			c.wakeUp()
 		}
 	}
