@@ -1,5 +1,6 @@
 // Package kit is the parent of small packages with code that most drivers need. A driver can use each one alone. They
-// depend only on package sdk, each other, the standard library and golang.org/x/sys.
+// depend only on package sdk, each other, the standard library and golang.org/x/sys; those for images also on the
+// libraries of OCI.
 //
 //	shell     for compute drivers: binds the process to a target, and ends the calls at Close
 //	durable   writes files that survive a crash, and explains errors of full disks
@@ -11,5 +12,6 @@
 //	watch     Probe and Watch for any number of callers, with polling, events, or both
 //	inmemory  files that must not be written to a disk, such as secrets
 //	nodefile  opens files of the node that a user has named, if that user may read them
+//	registry  a client of image registries: tokens, retries, limits, pages and errors
 //	routing   for traffic drivers: generations of routes, shared listeners, the route of a request
 package kit

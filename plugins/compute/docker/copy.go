@@ -5,17 +5,14 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"net/http"
 	"time"
 
 	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
-	"oras.land/oras-go/v2/errdef"
-	"oras.land/oras-go/v2/registry/remote/errcode"
-	"oras.land/oras-go/v2/registry/remote/retry"
 
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/nodefile"
+	"github.com/instarhq/instar/sdk/kit/registry"
 )
 
 // A copy is an image in the driver's own store. An engine cannot replace it: the classic store and Podman forget the
@@ -82,7 +79,7 @@ func (t *target) copyFromEngine(ctx context.Context, d string) error {
 }
 
 func (t *target) copyFromRegistry(ctx context.Context, ref reference.Named, d string) error {
-	repository, platform, err := t.repository(ctx, ref, &retry.GenericPolicy{MaxRetry: 0}) // instard retries
+	repository, platform, err := t.repository(ctx, ref, registry.Options{Once: true}) // instard retries
 	if err != nil {
 		return err
 	}
@@ -101,16 +98,12 @@ func (t *target) copyFromRegistry(ctx context.Context, ref reference.Named, d st
 			io.Closer
 		}{&watchdogReader{body, watchdog}, body}, err
 	}, platform)
-	answer, answered := errors.AsType[*errcode.ErrorResponse](err)
+
 	name := source{ref: ref}.pinned(d)
-	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, errdef.ErrNotFound), sdk.CodeOf(err) == sdk.CodeInvalidConfig,
-		answered && (answer.StatusCode == http.StatusUnauthorized || answer.StatusCode == http.StatusForbidden):
-		return sdk.NotFound("copy %s from its registry: %v", name, err)
+	if registry.IsDenied(err) || sdk.CodeOf(err) == sdk.CodeInvalidConfig {
+		return sdk.NotFound("copy %s from its registry: %v", name, err) // another node may have it
 	}
-	return sdk.Unavailable(retryAfter, "copy %s from its registry: %w", name, err)
+	return repository.Explain("the image "+name, err)
 }
 
 // copyFromArchive copies the image of an archive on this node, and returns its digest.

@@ -2,17 +2,14 @@ package docker
 
 import (
 	"context"
-	"errors"
-	"net/http"
 
 	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
 	"oras.land/oras-go/v2/errdef"
-	"oras.land/oras-go/v2/registry/remote/errcode"
-	"oras.land/oras-go/v2/registry/remote/retry"
 
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/attached"
+	"github.com/instarhq/instar/sdk/kit/registry"
 )
 
 var _ sdk.EvidenceFinder = (*target)(nil)
@@ -35,7 +32,7 @@ func (t *target) FindEvidence(
 	if only, err := t.isPinnedLocally(ctx, s, a.Digest); err != nil || only {
 		return err
 	}
-	repository, platform, err := t.repository(ctx, s.ref, retry.DefaultPolicy)
+	repository, platform, err := t.repository(ctx, s.ref, registry.Options{})
 	if err != nil {
 		return err
 	}
@@ -46,20 +43,13 @@ func (t *target) FindEvidence(
 		return refused
 	}
 	err = search.Run(ctx, digest.Digest(a.Digest))
-	answer, answered := errors.AsType[*errcode.ErrorResponse](err)
 	switch {
 	case err == nil, refused != nil:
 		return refused
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case answered && (answer.StatusCode == http.StatusUnauthorized || answer.StatusCode == http.StatusForbidden):
-		return sdk.InvalidConfig("artifact.source",
-			"%s denies access to the signatures and bills of materials of %s: check the credentials in "+
-				"registry_config of the target: %w; %s",
-			reference.Domain(s.ref), reference.FamiliarString(s.ref), err, credentialsHint)
 	}
-	return sdk.Unavailable(retryAfter, "read the signatures and bills of materials of %s: %w",
-		reference.FamiliarString(s.ref), err)
+	return repository.Explain("the signatures and bills of materials of "+reference.FamiliarString(s.ref), err)
 }
 
 // isPinnedLocally reports whether a pinned image exists only at the engine. Such an image is pinned by its id.

@@ -2,18 +2,16 @@ package docker
 
 import (
 	"context"
-	"errors"
 	"io"
 	"path"
 	"slices"
 
 	"github.com/moby/moby/api/types/network"
 	"github.com/opencontainers/go-digest"
-	"oras.land/oras-go/v2/errdef"
-	"oras.land/oras-go/v2/registry/remote/retry"
 
 	"github.com/instarhq/instar/plugins/compute/docker/blobs"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/registry"
 )
 
 var _ sdk.ImageDescriber = (*target)(nil)
@@ -105,7 +103,7 @@ func (t *target) registryConfig(ctx context.Context, s source, d string) (blobs.
 
 	ctx, cancel := context.WithTimeout(ctx, registryTimeout)
 	defer cancel()
-	repository, platform, err := t.repository(ctx, s.ref, &retry.GenericPolicy{MaxRetry: 0})
+	repository, platform, err := t.repository(ctx, s.ref, registry.Options{Once: true})
 	if err != nil {
 		return blobs.ImageConfig{}, err
 	}
@@ -118,12 +116,9 @@ func (t *target) registryConfig(ctx context.Context, s source, d string) (blobs.
 		_, body, err := fetch(ctx, blob.String())
 		return body, err
 	}).Config(digest.Digest(d), platform)
-	switch {
-	case err == nil:
-		t.configs.Store(s.pinned(d), config)
-		return config, nil
-	case errors.Is(err, errdef.ErrNotFound):
-		return config, sdk.NotFound("read %s from its registry: %v", s.pinned(d), err)
+	if err != nil {
+		return config, repository.Explain("the image "+s.pinned(d), err)
 	}
-	return config, sdk.Unavailable(retryAfter, "read %s from its registry: %v", s.pinned(d), err)
+	t.configs.Store(s.pinned(d), config)
+	return config, nil
 }

@@ -3,7 +3,6 @@ package docker
 import (
 	"context"
 	"errors"
-	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -12,10 +11,9 @@ import (
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/image"
 	"oras.land/oras-go/v2/errdef"
-	"oras.land/oras-go/v2/registry/remote/errcode"
-	"oras.land/oras-go/v2/registry/remote/retry"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/registry"
 )
 
 // headTimeout limits a request for a digest that the driver sends to a registry itself. The node may be offline.
@@ -70,15 +68,13 @@ func (t *target) isOnlyHere(
 		return from == originEngine, nil, err
 	}
 	_, err = t.head(ctx, ref, img.ID)
-	answer, answered := errors.AsType[*errcode.ErrorResponse](err)
 	switch {
 	case err == nil:
 		// Remember it. Otherwise an outage of the registry would replace the current image of a tag by this one.
 		return false, nil, t.touch(publishedDir, img.ID)
 	case ctx.Err() != nil:
 		return false, nil, context.Cause(ctx)
-	case errors.Is(err, errdef.ErrNotFound),
-		answered && (answer.StatusCode == http.StatusUnauthorized || answer.StatusCode == http.StatusForbidden):
+	case errors.Is(err, errdef.ErrNotFound), registry.IsDenied(err):
 		return true, nil, nil // some registries answer 401 for a repository that does not exist
 	}
 	return true, err, nil
@@ -106,7 +102,7 @@ func (t *target) warnOfOtherImage(ctx context.Context, ref reference.Named, id s
 func (t *target) head(ctx context.Context, ref reference.Named, tagOrDigest string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, headTimeout)
 	defer cancel()
-	repository, _, err := t.repository(ctx, ref, &retry.GenericPolicy{MaxRetry: 0})
+	repository, _, err := t.repository(ctx, ref, registry.Options{Once: true})
 	if err != nil {
 		return "", err
 	}

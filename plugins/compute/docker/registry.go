@@ -14,15 +14,14 @@ import (
 	"time"
 
 	"github.com/distribution/reference"
-	"github.com/moby/moby/api/types/registry"
+	engineregistry "github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/system"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/net/http/httpproxy"
-	"oras.land/oras-go/v2/registry/remote"
 	"oras.land/oras-go/v2/registry/remote/auth"
-	"oras.land/oras-go/v2/registry/remote/retry"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/registry"
 )
 
 // certificatesDir has the engine's certificates for registries, in a directory for each registry.
@@ -32,7 +31,7 @@ const certificatesDir = "/etc/docker/certs.d"
 // a registry itself.
 type registryAccess struct {
 	platform ocispec.Platform // of the engine's machine
-	insecure registry.ServiceConfig
+	insecure engineregistry.ServiceConfig
 	proxy    httpproxy.Config
 }
 
@@ -75,10 +74,10 @@ func (r *registryAccess) isInsecure(ctx context.Context, host string) bool {
 }
 
 // repository returns a client of an image's repository, with the same credentials as the engine, and the platform of
-// the engine. retries says which failed requests it repeats.
+// the engine. The caller sets only o.Once.
 func (t *target) repository(
-	ctx context.Context, ref reference.Named, retries retry.Policy,
-) (*remote.Repository, ocispec.Platform, error) {
+	ctx context.Context, ref reference.Named, o registry.Options,
+) (*registry.Repository, ocispec.Platform, error) {
 	info, err := t.currentEngineInfo(ctx)
 	if err != nil {
 		return nil, ocispec.Platform{}, err
@@ -89,10 +88,6 @@ func (t *target) repository(
 		return nil, reach.platform, sdk.Unavailable(retryAfter,
 			"%s is a loopback address of the engine's machine, which this node cannot reach", host)
 	}
-	repository, err := remote.NewRepository(reference.TrimNamed(ref).Name())
-	if err != nil {
-		return nil, reach.platform, sdk.InvalidConfig("artifact.source", "%w", err)
-	}
 	credential, err := t.credentialFor(ctx, ref)
 	if err != nil {
 		return nil, reach.platform, err
@@ -101,24 +96,28 @@ func (t *target) repository(
 	if err != nil {
 		return nil, reach.platform, err
 	}
+	isPlain := false
 	if reach.isInsecure(ctx, host) {
 		trust.InsecureSkipVerify = true //nolint:gosec // the engine has the same setting
-		repository.PlainHTTP = !speaksTLS(ctx, host, trust)
+		isPlain = !speaksTLS(ctx, host, trust)
 	}
 	proxy := reach.proxy.ProxyFunc()
-	transport := &http.Transport{
+	o.Transport = &http.Transport{
 		TLSClientConfig: trust, TLSHandshakeTimeout: 10 * time.Second, IdleConnTimeout: 10 * time.Second,
 		ForceAttemptHTTP2: true,
 		DialContext:       (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
 		Proxy:             func(r *http.Request) (*url.URL, error) { return proxy(r.URL) },
 	}
-	retrying := &retry.Transport{Base: transport, Policy: func() retry.Policy { return retries }}
-	repository.Client = &auth.Client{
-		Client: &http.Client{Transport: retrying}, Cache: auth.NewCache(),
-		Credential: auth.StaticCredential(host, auth.Credential{
-			Username: credential.Username, Password: credential.Password, RefreshToken: credential.Token,
-		}),
+	o.LoginHint = loginHint
+	o.Credential = auth.StaticCredential(host, auth.Credential{
+		Username: credential.Username, Password: credential.Password, RefreshToken: credential.Token,
+	})
+
+	repository, err := registry.Open(reference.TrimNamed(ref).Name(), o)
+	if err != nil {
+		return nil, reach.platform, err
 	}
+	repository.PlainHTTP = isPlain
 	return repository, reach.platform, nil
 }
 

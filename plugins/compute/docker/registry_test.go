@@ -1,6 +1,7 @@
 package docker_test
 
 import (
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -87,6 +88,9 @@ func TestRegistryAnswers(t *testing.T) {
 		_, resolved := r.driver.Resolve(t.Context(), image)
 		fetched := r.driver.Fetch(t.Context(), image, nil)
 		for what, err := range map[string]error{"Resolve": resolved, "Fetch": fetched} {
+			if a.status == http.StatusTooManyRequests && !strings.Contains(fmt.Sprint(err), "registry_config") {
+				t.Errorf("%s does not say what lifts the limit: %v", what, err)
+			}
 			if sdk.CodeOf(err) != a.want {
 				t.Errorf("%s of %s, to which the registry says %d: code %q, want %q: %v",
 					what, a.image, a.status, sdk.CodeOf(err), a.want, err)

@@ -12,10 +12,11 @@ import (
 	"github.com/distribution/reference"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/registry"
 	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
-var credentialsHint = "for credentials, " + setting.InTarget("registry_config", "/PATH/OF/config.json")
+var loginHint = setting.InTarget("registry_config", "/PATH/OF/config.json")
 
 // explainRegistry adds a code to an error of a registry. Only a clear refusal is permanent. All other errors between an
 // engine and a registry can be retried. The constructors of the sdk keep only one cause, so fmt.Errorf joins two.
@@ -28,14 +29,17 @@ func (t *target) explainRegistry(ref reference.Named, err error) error {
 		// Registries also answer so for a name that they do not know. After NotFound, instard asks for the image on
 		// another node, where it may have been built.
 		return sdk.NotFound("%w", fmt.Errorf(
-			"%w to %s: the image does not exist, or registry_config of the target has no valid credentials for %s: %w; %s",
-			errDenied, reference.FamiliarString(ref), reference.Domain(ref), err, credentialsHint))
+			"%w to %s: the image does not exist, or registry_config of the target has no valid credentials for %s: %w; "+
+				"for credentials, %s",
+			errDenied, reference.FamiliarString(ref), reference.Domain(ref), err, loginHint))
 	case http.StatusNotFound:
 		return sdk.NotFound("%w", err)
 	case http.StatusNotAcceptable:
 		return sdk.InvalidConfig("artifact.source", "%w", fmt.Errorf(
 			"%s %w: publish it for this platform, too, or run the service on other nodes: %w",
 			reference.FamiliarString(ref), errPlatform, err))
+	case http.StatusTooManyRequests:
+		return sdk.Unavailable(retryAfter, "%w; %s", err, registry.LimitAdvice(reference.Domain(ref), loginHint))
 	case http.StatusServiceUnavailable:
 		return sdk.Unavailable(retryAfter, "%w", err)
 	}
@@ -59,6 +63,7 @@ var (
 		"unauthorized", "denied", "access denied", "authentication required", "no basic auth credentials",
 		"insufficient_scope", "access to the resource is denied",
 	}
+	limits   = []string{"toomanyrequests", "too many requests", "pull rate limit"}
 	absences = []string{"not found", "manifest unknown", "name unknown", "no such image"}
 	// Messages of the engines. The platform is missing, because wordsOf removes words with a slash.
 	otherPlatforms = []string{
@@ -68,16 +73,17 @@ var (
 )
 
 // registryStatus returns the kind of a registry's answer: StatusForbidden, StatusNotFound, StatusNotAcceptable for an
-// image without this platform, StatusServiceUnavailable for a temporary error, or 0 if the error is not about the
-// registry. It uses the status in the message, then the class of the engine's error, then the text.
+// image without this platform, StatusTooManyRequests, StatusServiceUnavailable for another temporary error, or 0 if the
+// error is not about the registry. It uses the status in the message, then the class of the engine's error, then the
+// text.
 func registryStatus(ref reference.Named, err error) int {
 	if m := statusRE.FindStringSubmatch(err.Error()); m != nil {
 		switch status, _ := strconv.Atoi(m[1]); { // statusRE matches three digits
 		case status == http.StatusUnauthorized, status == http.StatusForbidden:
 			return http.StatusForbidden
-		case status == http.StatusNotFound:
-			return http.StatusNotFound
-		case status == http.StatusTooManyRequests, status >= http.StatusInternalServerError:
+		case status == http.StatusNotFound, status == http.StatusTooManyRequests:
+			return status
+		case status >= http.StatusInternalServerError:
 			return http.StatusServiceUnavailable
 		}
 	}
@@ -86,7 +92,9 @@ func registryStatus(ref reference.Named, err error) int {
 	switch {
 	case hasPhrase(said, otherPlatforms):
 		return http.StatusNotAcceptable
-	case cerrdefs.IsResourceExhausted(err), cerrdefs.IsUnavailable(err):
+	case cerrdefs.IsResourceExhausted(err), hasPhrase(said, limits):
+		return http.StatusTooManyRequests
+	case cerrdefs.IsUnavailable(err):
 		return http.StatusServiceUnavailable
 	case cerrdefs.IsUnauthorized(err), cerrdefs.IsPermissionDenied(err), hasPhrase(said, refusals):
 		return http.StatusForbidden

@@ -21,10 +21,10 @@ import (
 	"oras.land/oras-go/v2"
 	"oras.land/oras-go/v2/content"
 	"oras.land/oras-go/v2/errdef"
-	"oras.land/oras-go/v2/registry/remote"
 
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/attached"
+	"github.com/instarhq/instar/sdk/kit/registry"
 )
 
 // This file reads pinned images from their registry, because the kubelet does not export them.
@@ -32,7 +32,7 @@ import (
 // lookupTimeout leaves FindObstacle the time for its other calls.
 const lookupTimeout = 10 * time.Second
 
-func (d *Driver) openPinned(ctx context.Context, a sdk.Artifact) (*remote.Repository, error) {
+func (d *Driver) openPinned(ctx context.Context, a sdk.Artifact) (*registry.Repository, error) {
 	if digest.Digest(a.Digest).Validate() != nil {
 		return nil, sdk.InvalidConfig("artifact.digest", "%q is not a valid digest: call Resolve first", a.Digest)
 	}
@@ -62,7 +62,7 @@ func (d *Driver) isImageGone(ctx context.Context, a sdk.Artifact) bool {
 	}
 
 	_, err = repository.Resolve(ctx, a.Digest)
-	return err != nil && sdk.CodeOf(explainRegistry(a.Source, err)) == sdk.CodeNotFound
+	return err != nil && sdk.CodeOf(repository.Explain("the image "+a.Source, err)) == sdk.CodeNotFound
 }
 
 // FindEvidence implements sdk.EvidenceFinder.
@@ -84,7 +84,7 @@ func (d *Driver) FindEvidence(
 	if err == nil || refused != nil {
 		return refused
 	}
-	return explainRegistry(a.Source, err)
+	return repository.Explain("the image "+a.Source, err)
 }
 
 // ReadContent implements sdk.ContentReader. It streams the image in the OCI layout, and stores nothing.
@@ -101,17 +101,17 @@ func (d *Driver) ReadContent(ctx context.Context, pinned string, w io.Writer) er
 
 	parts, err := listParts(ctx, repository, pinned, d.platform(ctx))
 	if err != nil {
-		return explainRegistry(source, err)
+		return repository.Explain("the image "+source, err)
 	}
 	if err := writeLayout(ctx, repository, parts, tar.NewWriter(w)); err != nil {
-		return explainRegistry(source, err)
+		return repository.Explain("the image "+source, err)
 	}
 	return nil
 }
 
 // listParts returns the manifest of an image, its configuration and its layers. Of an index it takes the image for a
 // platform, or else the first one for its operating system.
-func listParts(ctx context.Context, from *remote.Repository, pinned string, p oci.Platform) ([]oci.Descriptor, error) {
+func listParts(ctx context.Context, from *registry.Repository, pinned string, p oci.Platform) ([]oci.Descriptor, error) {
 	at, data, err := oras.FetchBytes(ctx, from, pinned, oras.DefaultFetchBytesOptions)
 	if err != nil {
 		return nil, err
@@ -140,7 +140,7 @@ func listParts(ctx context.Context, from *remote.Repository, pinned string, p oc
 	return listParts(ctx, from, next.String(), p)
 }
 
-func writeLayout(ctx context.Context, from *remote.Repository, parts []oci.Descriptor, to *tar.Writer) error {
+func writeLayout(ctx context.Context, from *registry.Repository, parts []oci.Descriptor, to *tar.Writer) error {
 	index := oci.Index{Versioned: specs.Versioned{SchemaVersion: 2}, Manifests: parts[:1]}
 	if err := writeJSON(to, oci.ImageLayoutFile, oci.ImageLayout{Version: oci.ImageLayoutVersion}); err != nil {
 		return err
@@ -167,7 +167,7 @@ func writeLayout(ctx context.Context, from *remote.Repository, parts []oci.Descr
 	return to.Close()
 }
 
-func copyPart(ctx context.Context, from *remote.Repository, part oci.Descriptor, to *tar.Writer) error {
+func copyPart(ctx context.Context, from *registry.Repository, part oci.Descriptor, to *tar.Writer) error {
 	if err := part.Digest.Validate(); err != nil {
 		return err
 	}

@@ -3,9 +3,7 @@ package compute
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"net"
-	"net/http"
 	"net/url"
 	"path"
 	"slices"
@@ -14,12 +12,10 @@ import (
 
 	"github.com/distribution/reference"
 	corev1 "k8s.io/api/core/v1"
-	"oras.land/oras-go/v2/errdef"
-	"oras.land/oras-go/v2/registry/remote"
 	"oras.land/oras-go/v2/registry/remote/auth"
-	"oras.land/oras-go/v2/registry/remote/errcode"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/registry"
 	"github.com/instarhq/instar/sdk/kit/setting"
 	"github.com/instarhq/instar/sdk/kit/statedir"
 )
@@ -53,7 +49,7 @@ func (d *Driver) Resolve(ctx context.Context, a sdk.Artifact) (sdk.Artifact, err
 		}
 		found, err := repository.Resolve(ctx, repository.Reference.Reference)
 		if err != nil {
-			return a, explainRegistry(a.Source, err)
+			return a, repository.Explain("the image "+a.Source, err)
 		}
 		a.Digest = found.Digest.String()
 	}
@@ -75,11 +71,7 @@ func (d *Driver) ListVersions(ctx context.Context, source string) ([]string, err
 	if err != nil {
 		return nil, err
 	}
-	var all []string
-	if err := repository.Tags(ctx, "", func(tags []string) error { all = append(all, tags...); return nil }); err != nil {
-		return nil, explainRegistry(source, err)
-	}
-	return all, nil
+	return repository.Versions(ctx)
 }
 
 // Fetch implements sdk.Compute. The kubelet pulls the image when the Pod has a node.
@@ -98,24 +90,26 @@ func (d *Driver) Prune(context.Context, []string) (int64, error) {
 	return 0, statedir.PruneDestroyed(t.dir)
 }
 
-func (d *Driver) openRepository(ctx context.Context, image reference.Named) (*remote.Repository, error) {
+func (d *Driver) openRepository(ctx context.Context, image reference.Named) (*registry.Repository, error) {
 	t, err := d.target()
 	if err != nil {
 		return nil, err
-	}
-	repository, err := remote.NewRepository(image.String())
-	if err != nil {
-		return nil, sdk.InvalidConfig("artifact.source", "%w", err)
 	}
 	credential, err := t.findCredential(ctx, image.Name())
 	if err != nil {
 		return nil, err
 	}
-	registry := reference.Domain(image)
-	host := (&url.URL{Host: registry}).Hostname()
+	domain := reference.Domain(image)
+	repository, err := registry.Open(image.String(), registry.Options{
+		Credential: auth.StaticCredential(domain, credential), LoginHint: setting.Allow("pull_secrets", "SECRET"),
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	host := (&url.URL{Host: domain}).Hostname()
 	repository.PlainHTTP = host == "localhost" || net.ParseIP(host).IsLoopback() ||
-		slices.Contains(t.PlainRegistries, registry)
-	repository.Client = &auth.Client{Credential: auth.StaticCredential(registry, credential), Cache: auth.NewCache()}
+		slices.Contains(t.PlainRegistries, domain)
 	return repository, nil
 }
 
@@ -191,18 +185,4 @@ func isInScope(image, scope string) bool {
 		}
 	}
 	return false
-}
-
-func explainRegistry(source string, err error) error {
-	answer := &errcode.ErrorResponse{}
-	has := func(status int) bool { return errors.As(err, &answer) && answer.StatusCode == status }
-	switch {
-	case errors.Is(err, errdef.ErrNotFound), has(http.StatusNotFound):
-		return sdk.NotFound("the registry has no image %s", source)
-	case errors.Is(err, auth.ErrBasicCredentialNotFound), has(http.StatusUnauthorized), has(http.StatusForbidden):
-		return sdk.InvalidConfig("artifact.source",
-			"the registry denies access to %s: check the name, name the image by digest, or %s",
-			source, setting.Allow("pull_secrets", "SECRET"))
-	}
-	return sdk.Unavailable(0, "cannot read image %s: %w", source, err)
 }

@@ -5,22 +5,16 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"slices"
-	"strings"
 
 	oci "github.com/opencontainers/image-spec/specs-go/v1"
 	"oras.land/oras-go/v2"
 	"oras.land/oras-go/v2/content"
-	"oras.land/oras-go/v2/errdef"
-	"oras.land/oras-go/v2/registry/remote"
-	"oras.land/oras-go/v2/registry/remote/auth"
 	"oras.land/oras-go/v2/registry/remote/credentials"
-	"oras.land/oras-go/v2/registry/remote/errcode"
 
-	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/registry"
 	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
@@ -48,7 +42,7 @@ func (s Store) readRegistry(ctx context.Context, d *draft, reference string) (st
 		m, _, err = fetchManifest(ctx, repo, m.Manifests[n].Digest.String())
 	}
 	if err != nil {
-		return "", registryError(reference, err)
+		return "", registryError(repo, reference, err)
 	}
 	for _, layer := range m.Layers {
 		title := layer.Annotations[oci.AnnotationTitle]
@@ -62,9 +56,6 @@ func (s Store) readRegistry(ctx context.Context, d *draft, reference string) (st
 	return checksum, nil
 }
 
-// maxTags is the largest number of tags that are read.
-const maxTags = 100_000
-
 // Versions returns the tags of the repository of a source.
 func (s Store) Versions(ctx context.Context, source string) (tags []string, err error) {
 	if referenceOf(source) == "" {
@@ -75,38 +66,32 @@ func (s Store) Versions(ctx context.Context, source string) (tags []string, err 
 		return nil, err
 	}
 
-	err = repo.Tags(ctx, "", func(page []string) error {
-		tags = append(tags, page...)
-		if len(tags) > maxTags {
-			return fmt.Errorf("it has more than %d tags", maxTags)
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, registryError(repo.Reference.String(), err)
-	}
-	return tags, nil
+	tags, err = repo.Versions(ctx)
+	return tags, registryError(repo, source, err)
 }
 
-func (s Store) openRepository(reference string) (*remote.Repository, error) {
-	repo, err := remote.NewRepository(reference)
-	if err != nil {
-		return nil, invalid("%w (example: registry.example/web:1.2)", err)
+func (s Store) openRepository(reference string) (*registry.Repository, error) {
+	o := registry.Options{
+		Transport: webClient.Transport, LoginHint: setting.InTarget("registry_config", "/PATH/OF/config.json"),
 	}
-	client := &auth.Client{Client: webClient, Cache: auth.NewCache()}
 	if s.Credentials != "" {
 		store, err := credentials.NewStore(s.Credentials, credentials.StoreOptions{})
 		if err != nil {
 			return nil, invalid("read the target's registry_config: %w", err)
 		}
-		client.Credential = credentials.Credential(store)
+		o.Credential = credentials.Credential(store)
 	}
-	repo.Client, repo.PlainHTTP = client, slices.Contains(s.InsecureRegistries, repo.Reference.Registry)
+
+	repo, err := registry.Open(reference, o)
+	if err != nil {
+		return nil, err
+	}
+	repo.PlainHTTP = slices.Contains(s.InsecureRegistries, repo.Reference.Registry)
 	return repo, nil
 }
 
 func fetchManifest(
-	ctx context.Context, repo *remote.Repository, reference string,
+	ctx context.Context, repo *registry.Repository, reference string,
 ) (m manifest, checksum string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, stallTimeout)
 	defer cancel()
@@ -117,12 +102,12 @@ func fetchManifest(
 	return m, found.Digest.String(), err
 }
 
-func readLayer(ctx context.Context, d *draft, repo *remote.Repository, layer oci.Descriptor) error {
+func readLayer(ctx context.Context, d *draft, repo *registry.Repository, layer oci.Descriptor) error {
 	request, cancel := context.WithCancel(ctx)
 	defer cancel()
 	body, err := repo.Fetch(request, layer)
 	if err != nil {
-		return registryError("a layer of "+repo.Reference.String(), err)
+		return registryError(repo, "a layer of "+repo.Reference.String(), err)
 	}
 	defer func() { _ = body.Close() }() // read only
 	verified := content.NewVerifyReader(download{body, cancel}, layer)
@@ -143,19 +128,9 @@ func readLayer(ctx context.Context, d *draft, repo *remote.Repository, layer oci
 	return nil
 }
 
-func registryError(name string, err error) error {
-	answer, answered := errors.AsType[*errcode.ErrorResponse](err)
-	switch {
-	case errors.Is(err, errdef.ErrNotFound):
-		return statusError(name, http.StatusNotFound)
-	case errors.Is(err, auth.ErrBasicCredentialNotFound), answered && answer.StatusCode == http.StatusUnauthorized:
-		return invalid("%s: the registry needs valid credentials; %s", name,
-			setting.InTarget("registry_config", "/PATH/OF/config.json"))
-	case errors.Is(err, http.ErrSchemeMismatch):
-		host, _, _ := strings.Cut(name, "/")
-		return invalid("%s: the registry has no TLS; %s", name, setting.Allow("insecure_registries", host))
-	case answered:
-		return statusError(name, answer.StatusCode)
+func registryError(repo *registry.Repository, name string, err error) error {
+	if errors.Is(err, http.ErrSchemeMismatch) {
+		return invalid("%s: the registry has no TLS; %s", name, setting.Allow("insecure_registries", repo.Reference.Registry))
 	}
-	return sdk.Unavailable(0, "%s: %w", name, err)
+	return repo.Explain(name, err)
 }

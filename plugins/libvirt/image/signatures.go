@@ -16,10 +16,10 @@ import (
 	oci "github.com/opencontainers/image-spec/specs-go/v1"
 	"oras.land/oras-go/v2/content"
 	"oras.land/oras-go/v2/errdef"
-	"oras.land/oras-go/v2/registry/remote"
 
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/nodefile"
+	"github.com/instarhq/instar/sdk/kit/registry"
 )
 
 // Limits of what is read, because others may write to a registry.
@@ -65,7 +65,7 @@ func (s Store) Signatures(ctx context.Context, a sdk.Artifact) (found []sdk.Evid
 	for _, origin := range s.originsOf(a.Digest) {
 		more, err := signaturesIn(ctx, repo, origin)
 		if err != nil {
-			return nil, registryError("the signatures of "+a.Source, err)
+			return nil, registryError(repo, "the signatures of "+a.Source, err)
 		}
 		found = append(found, more...)
 	}
@@ -139,7 +139,7 @@ func readBeside(ctx context.Context, source, suffix string) (string, error) {
 }
 
 // signaturesIn returns the results of `cosign sign` for a manifest.
-func signaturesIn(ctx context.Context, repo *remote.Repository, signed string) (found []sdk.Evidence, err error) {
+func signaturesIn(ctx context.Context, repo *registry.Repository, signed string) (found []sdk.Evidence, err error) {
 	layers, err := attachedLayers(ctx, repo, signed)
 	if err != nil {
 		return nil, err
@@ -166,7 +166,9 @@ func signaturesIn(ctx context.Context, repo *remote.Repository, signed string) (
 }
 
 // attachedLayers returns the layers of cosign's tag for a manifest, and of the manifests that refer to it.
-func attachedLayers(ctx context.Context, repo *remote.Repository, subject string) (layers []oci.Descriptor, err error) {
+func attachedLayers(
+	ctx context.Context, repo *registry.Repository, subject string,
+) (layers []oci.Descriptor, err error) {
 	names := []string{strings.Replace(subject, ":", "-", 1) + ".sig"}
 	err = repo.Referrers(ctx, oci.Descriptor{Digest: digest.Digest(subject)}, "", func(page []oci.Descriptor) error {
 		for _, referrer := range page {
