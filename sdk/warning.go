@@ -14,7 +14,7 @@ type warnings struct {
 	list []string
 }
 
-// WithWarnings returns a context for Resolve, and a function that returns the warnings of the driver.
+// WithWarnings returns a context for Resolve or CheckRoute, and a function that returns the driver's warnings.
 func WithWarnings(ctx context.Context) (_ context.Context, collected func() []string) {
 	w := &warnings{}
 	return context.WithValue(ctx, warningsKey{}, w), func() []string {
@@ -24,8 +24,8 @@ func WithWarnings(ctx context.Context) (_ context.Context, collected func() []st
 	}
 }
 
-// Warn adds a sentence to the plan of the service whose artifact is being pinned. A driver calls it in Resolve, with
-// that call's context, if the operator may expect another artifact than the pinned one. Elsewhere it has no effect.
+// Warn adds a sentence to the plan of a service. A driver calls it with the context of Resolve or CheckRoute, if the
+// artifact or the route may not be what the operator expects. Elsewhere it has no effect.
 func Warn(ctx context.Context, format string, args ...any) {
 	w, ok := ctx.Value(warningsKey{}).(*warnings)
 	if !ok {

@@ -104,16 +104,16 @@ func pinError(d *core.Declared, err error) error {
 }
 
 func askDrivers(ctx context.Context, a *attempt) error {
-	return a.engine.checkWorkloads(ctx, a.r, a.Set)
+	return a.engine.checkWorkloads(ctx, a.r, a.Set, a.warnings)
 }
 
 // checkWorkloads refuses the declarations that no target would run. If one cannot answer, the rollout finds the
 // mistake.
-func (e *Engine) checkWorkloads(ctx context.Context, r state.Reader, set core.Set) error {
+func (e *Engine) checkWorkloads(ctx context.Context, r state.Reader, set core.Set, warnings map[string][]string) error {
 	targets := planning.ComputeTargets(r)
 	for i := range set.Services {
 		d := &set.Services[i]
-		if err := support.CheckRoutes(ctx, r, e.drivers, d); err != nil && !e.isServing(r, d) {
+		if err := support.CheckRoutes(ctx, r, e.drivers, d, warnings); err != nil && !e.isServing(r, d) {
 			return err
 		}
 		if d.Spec.EveryNode && !e.isServing(r, d) {

@@ -60,7 +60,7 @@ func TestPlanAsksTheTargetsThatCouldRunAService(t *testing.T) {
 	} {
 		o.drivers = answeringNodes{answers: map[string]core.Code{"n1": c.first, "n2": c.second}}
 		c.declared.Spec = spec.Complete(&c.declared.Spec, o.schemas)
-		err := o.checkWorkloads(t.Context(), o.state.View(), core.Set{Services: []core.Declared{c.declared}})
+		err := o.checkWorkloads(t.Context(), o.state.View(), core.Set{Services: []core.Declared{c.declared}}, nil)
 		if (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
 			t.Errorf("%s: got %v, want %q", name, err, c.refusal)
 		}

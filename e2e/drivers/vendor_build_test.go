@@ -48,7 +48,7 @@ func buildGate(t *testing.T) string {
 	dir := t.TempDir()
 	harness.ScriptIn(t, dir, fmt.Sprintf(`%q/instar driver new gate -kind traffic -sdk %q/sdk
 		cd instar-traffic-gate
-		sed -i 's/driver) Probe(/driver) generatedProbe(/' *.go
+		sed -i 's/driver) Probe(/driver) generatedProbe(/; s/driver) Describe(/driver) generatedDescribe(/' *.go
 		%s
 		%s`,
 		harness.Built.Bin, harness.Built.Repository, addVariants("traffic", "main", "."), buildDriver))

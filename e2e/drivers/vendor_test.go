@@ -182,3 +182,14 @@ func TestVendorsSuiteIsFair(t *testing.T) {
 	(&harness.Cluster{T: t}).MustContain(string(out),
 		"the target reports unsupported.counts", "configuration that is not its own", "1 failed, 1 skipped")
 }
+
+func TestVendorsWarningIsInThePlan(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	v := startVendorNode(t, variantOf(t, buildGate(t), "warns"), gateTarget, gateKey)
+	file := harness.DeclarationFile(t, harness.Greeter("web", fmt.Sprintf(`route "web" {
+  driver = "gate"
+  listen = %q
+}`, v.Listen)))
+	v.WantExit(2, "route web switches slowly", "plan", file)
+}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/instarhq/instar/plugins/kubernetes/traffic"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/sdktest"
 )
 
 // newPool starts a server on the node that answers with its revision, and the preview header if it gets one.
@@ -150,4 +151,20 @@ func TestGateway(t *testing.T) {
 	route.Pools = nil
 	applyNext(t, d, &route)
 	removeRoute(t, d, route)
+}
+
+func TestIPTargetsAreWarnedOf(t *testing.T) {
+	needCluster(t)
+	t.Parallel()
+	checker := sdktest.ServeTraffic(t, newRig(t, traffic.New, "").driver).(sdk.RouteChecker)
+	for kind, want := range map[string]int{"ip": 1, "instance": 0} {
+		ctx, warnings := sdk.WithWarnings(t.Context())
+		failOn(t, checker.CheckRoute(ctx, sdk.Route{
+			ID: "site", Generation: 1, Listen: "site.instar.svc:80", Protocol: sdk.ProtocolHTTP,
+			Config: []byte(`{"annotations": {"service.beta.kubernetes.io/aws-load-balancer-nlb-target-type": "` + kind + `"}}`),
+		}))
+		if len(warnings()) != want {
+			t.Errorf("target type %s: %q", kind, warnings())
+		}
+	}
 }

@@ -27,7 +27,10 @@ func (s *computeServer) FindObstacle(
 
 // CheckRoute implements sdk.RouteChecker.
 func (c *trafficClient) CheckRoute(ctx context.Context, route sdk.Route) error {
-	_, err := c.routes.CheckRoute(ctx, &driverv1.CheckRouteRequest{Route: routeToWire(route)})
+	resp, err := c.routes.CheckRoute(ctx, &driverv1.CheckRouteRequest{Route: routeToWire(route)})
+	for _, warning := range resp.GetWarnings() {
+		sdk.Warn(ctx, "%s", warning)
+	}
 	return fromStatus(ctx, err)
 }
 
@@ -43,7 +46,9 @@ func (s *trafficServer) CheckRoute(
 	if err != nil {
 		return nil, toStatus(ctx, err)
 	}
-	return &driverv1.CheckRouteResponse{}, toStatus(ctx, checker.CheckRoute(ctx, route))
+	ctx, warnings := sdk.WithWarnings(ctx)
+	err = checker.CheckRoute(ctx, route)
+	return &driverv1.CheckRouteResponse{Warnings: each(warnings(), text)}, toStatus(ctx, err)
 }
 
 func checkToWire(c sdk.HealthCheck) *driverv1.HealthCheck {

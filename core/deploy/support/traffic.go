@@ -113,8 +113,11 @@ type RouteChecker interface {
 }
 
 // CheckRoutes refuses a route that one of its targets refuses, if drivers is a RouteChecker. The first node that
-// answers speaks for all targets of a name.
-func CheckRoutes(ctx context.Context, r state.Reader, drivers any, d *core.Declared) error {
+// answers speaks for all targets of a name. It adds the warnings of the drivers to those of the service.
+func CheckRoutes(
+	ctx context.Context, r state.Reader, drivers any, d *core.Declared, warnings map[string][]string,
+) error {
+	ctx, warned := sdk.WithWarnings(ctx)
 	checker, ok := drivers.(RouteChecker)
 	for _, route := range d.Spec.Routes {
 		if !ok || !state.HasCapability(r, core.DriverTraffic, route.Driver, string(sdk.CapRouteCheck)) {
@@ -134,6 +137,10 @@ func CheckRoutes(ctx context.Context, r state.Reader, drivers any, d *core.Decla
 			}
 			accepted[t.Name] = err == nil
 		}
+	}
+
+	if added := slices.Compact(warned()); len(added) > 0 {
+		warnings[d.Name] = slices.Concat(warnings[d.Name], added)
 	}
 	return nil
 }

@@ -29,7 +29,8 @@ type checkRequest struct {
 }
 
 type checkAnswer struct {
-	Refusal string `json:"refusal,omitempty"`
+	Refusal  string   `json:"refusal,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // CheckWorkload implements deploy.Drivers. An empty node means this one.
@@ -61,7 +62,11 @@ func (x *Exchange) checkOn(ctx context.Context, node string, asked checkRequest)
 	ctx, cancel := context.WithTimeout(ctx, checkLimit)
 	defer cancel()
 	var answer checkAnswer
-	if err := x.ask(ctx, node, checkPath, asked, &answer); err != nil || answer.Refusal == "" {
+	err := x.ask(ctx, node, checkPath, asked, &answer)
+	for _, warning := range answer.Warnings {
+		sdk.Warn(ctx, "%s", warning)
+	}
+	if err != nil || answer.Refusal == "" {
 		return err
 	}
 	return core.Errorf(core.CodeInvalid, "%s", answer.Refusal)
@@ -146,8 +151,10 @@ func (x *Exchange) checkFor(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var answer checkAnswer
-	if err := x.checkOn(r.Context(), "", asked); core.CodeOf(err) == core.CodeInvalid {
+	ctx, warnings := sdk.WithWarnings(r.Context())
+	if err := x.checkOn(ctx, "", asked); core.CodeOf(err) == core.CodeInvalid {
 		answer.Refusal = err.Error()
 	}
+	answer.Warnings = warnings()
 	_ = json.NewEncoder(w).Encode(answer) // the other member notices a broken answer
 }

@@ -211,13 +211,26 @@ func (d *Driver) update(ctx context.Context, id string, edit func(*record) (chan
 }
 
 // CheckRoute implements sdk.RouteChecker.
-func (d *Driver) CheckRoute(_ context.Context, route sdk.Route) error {
+func (d *Driver) CheckRoute(ctx context.Context, route sdk.Route) error {
 	t, err := d.target()
 	if err != nil {
 		return err
 	}
-	_, err = translate(&route, nil, t.Gateway, nil)
+	desired, err := translate(&route, nil, t.Gateway, nil)
+	if slices.ContainsFunc(desired.services, hasIPTargets) {
+		sdk.Warn(ctx, "route %s can lose requests at a switch: its Service has no selector, so the AWS load balancer gives "+
+			"new Pods no readiness gate, and instar waits only %s for it; use the target type instance",
+			route.ID, t.Propagation.Duration)
+	}
 	return err
+}
+
+// hasIPTargets reports whether a Service asks the AWS Load Balancer Controller to send straight to Pods:
+// https://github.com/kubernetes-sigs/aws-load-balancer-controller/blob/main/docs/deploy/pod_readiness_gate.md
+func hasIPTargets(s *corev1.Service) bool {
+	return s.Annotations["service.beta.kubernetes.io/aws-load-balancer-nlb-target-type"] == "ip" ||
+		s.Annotations["service.beta.kubernetes.io/aws-load-balancer-type"] == "nlb-ip" ||
+		s.Annotations["alb.ingress.kubernetes.io/target-type"] == "ip"
 }
 
 // Apply implements sdk.Traffic.

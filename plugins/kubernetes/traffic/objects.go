@@ -102,6 +102,8 @@ func (t *translation) check() error {
 	case r.TLS != nil:
 		return sdk.InvalidConfig("tls",
 			"the driver kubernetes does not terminate TLS; configure the certificate at the gateway")
+	case r.Filters.IsGuarded():
+		return sdk.Unsupported("the driver kubernetes has no guards")
 	case r.Sticky != nil:
 		return sdk.Unsupported("the driver kubernetes has no sticky routes")
 	case t.Type != corev1.ServiceTypeClusterIP && t.Type != corev1.ServiceTypeNodePort &&

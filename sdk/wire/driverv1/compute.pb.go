@@ -1319,7 +1319,8 @@ type CreateRequest struct {
 	// JSON object of the workload schema; empty: {}.
 	Config []byte `protobuf:"bytes,8,opt,name=config,proto3" json:"config,omitempty"`
 	// Environment variables of the instance. The driver also sets INSTAR_INSTANCE (the id), INSTAR_SERVICE,
-	// INSTAR_REVISION and, for each port, INSTAR_PORT_NAME (in upper case, with _ for -).
+	// INSTAR_REVISION and, for each port, INSTAR_PORT_NAME (in upper case, with _ for -). It must not pass on its whole own
+	// environment, which may have the password of a proxy.
 	Env map[string]string `protobuf:"bytes,9,rep,name=env,proto3" json:"env,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The ports that the instance listens on.
 	Ports []*Port `protobuf:"bytes,10,rep,name=ports,proto3" json:"ports,omitempty"`
@@ -1761,7 +1762,7 @@ func (x *DestroyRequest) GetGrace() *durationpb.Duration {
 	return nil
 }
 
-// DestroyResponse means that nothing of the instance is left.
+// DestroyResponse means that nothing of the instance is left. The children of its program must have ended, too.
 type DestroyResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields

@@ -1728,7 +1728,9 @@ func (x *CheckRouteRequest) GetRoute() *Route {
 
 // CheckRouteResponse means that the driver has found no mistake.
 type CheckRouteResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Sentences for the plan, if the route may not work as the operator expects.
+	Warnings      []string `protobuf:"bytes,1,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1761,6 +1763,13 @@ func (x *CheckRouteResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use CheckRouteResponse.ProtoReflect.Descriptor instead.
 func (*CheckRouteResponse) Descriptor() ([]byte, []int) {
 	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *CheckRouteResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 var File_instar_driver_v1_traffic_proto protoreflect.FileDescriptor
@@ -1869,8 +1878,9 @@ const file_instar_driver_v1_traffic_proto_rawDesc = "" +
 	"\x05up_to\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x04upTo\x12\x1a\n" +
 	"\brequests\x18\x02 \x01(\x04R\brequests\"B\n" +
 	"\x11CheckRouteRequest\x12-\n" +
-	"\x05route\x18\x01 \x01(\v2\x17.instar.driver.v1.RouteR\x05route\"\x14\n" +
-	"\x12CheckRouteResponse*I\n" +
+	"\x05route\x18\x01 \x01(\v2\x17.instar.driver.v1.RouteR\x05route\"0\n" +
+	"\x12CheckRouteResponse\x12\x1a\n" +
+	"\bwarnings\x18\x01 \x03(\tR\bwarnings*I\n" +
 	"\bProtocol\x12\x18\n" +
 	"\x14PROTOCOL_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rPROTOCOL_HTTP\x10\x01\x12\x10\n" +

@@ -33,7 +33,8 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // TrafficService forwards requests to instances. The applied state survives restarts of the driver and of the data
-// plane, and the data plane serves it while no driver runs.
+// plane, and the data plane serves it while no driver runs. Unless a route says otherwise, the data plane must keep the
+// host, path, query and end-to-end headers of a request, and the status and such headers of its answer.
 type TrafficServiceClient interface {
 	// Apply sets the desired state of one route, and returns when new requests follow it. The state is complete: pools and
 	// endpoints that it does not have are removed from the route. Requests in flight continue on endpoints that were
@@ -161,7 +162,8 @@ func (c *trafficServiceClient) CountLatencies(ctx context.Context, in *CountLate
 // for forward compatibility.
 //
 // TrafficService forwards requests to instances. The applied state survives restarts of the driver and of the data
-// plane, and the data plane serves it while no driver runs.
+// plane, and the data plane serves it while no driver runs. Unless a route says otherwise, the data plane must keep the
+// host, path, query and end-to-end headers of a request, and the status and such headers of its answer.
 type TrafficServiceServer interface {
 	// Apply sets the desired state of one route, and returns when new requests follow it. The state is complete: pools and
 	// endpoints that it does not have are removed from the route. Requests in flight continue on endpoints that were
