@@ -82,6 +82,11 @@ func (r *record) runProgram() sdk.Exit {
 			case syscall.SIGINT: // from the driver: kill
 				_ = syscall.Kill(group, syscall.SIGKILL)
 			}
+		case <-time.After(time.Second):
+			// Without its record, no driver could list or destroy the instance any more.
+			if _, err := os.Stat(filepath.Join(r.dir, "spec.json")); errors.Is(err, fs.ErrNotExist) {
+				_ = syscall.Kill(group, syscall.SIGKILL)
+			}
 		case <-ended:
 			_ = syscall.Kill(group, syscall.SIGKILL) // processes that the program has left behind
 			status := program.ProcessState.Sys().(syscall.WaitStatus)

@@ -18,6 +18,9 @@ import (
 func TestConformance(t *testing.T) {
 	for n, check := range sdktest.ComputeChecks(nil) {
 		t.Run(check.Name, func(t *testing.T) {
+			if check.Name == "resources/memory" {
+				t.Skip("not run: systemd enforces the limit, and the machines of the stand-in have none")
+			}
 			a := newAccount(t, nil)
 			sdktest.ComputeChecks(func(sdktest.T) sdktest.ComputeFixture { return a.fixture() })[n].Run(t)
 		})
@@ -46,6 +49,7 @@ func (a *account) fixture() sdktest.ComputeFixture {
 		Talks:    micro.with(shell("for n in 1 2 3 4 5; do echo out $n; done; echo err 1 >&2; exec sleep 600")),
 		Stubborn: micro.with(shell("trap '' TERM; echo stubborn; exec sleep 600")),
 		Shows:    micro.with(shell(`printf '%s\n' "$CONFORMANCE"; cat conformance/data.txt 2>/dev/null; exec sleep 600`)),
+		Shell:    micro.with(shell(`eval "$CONFORMANCE"`)),
 		Fails:    micro.with(attributes{"key_name": "missing"}),
 		Harness: sdktest.Harness{
 			Stop: func(sdktest.T) { behave(true, 0) }, Start: func(sdktest.T) { behave(false, 0) },

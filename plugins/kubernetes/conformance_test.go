@@ -69,6 +69,7 @@ func computeFixture(t sdktest.T) sdktest.ComputeFixture {
 		Talks:    script("for n in 1 2 3 4 5; do echo out $n; done; echo err 1 >&2; " + idle),
 		Stubborn: script("trap '' TERM; echo stubborn; sleep 3600 & wait"),
 		Shows:    script(`printf '%s\n' "$CONFORMANCE"; cat /conformance/data.txt 2>/dev/null; ` + idle),
+		Shell:    script(`eval "$CONFORMANCE"`),
 		Ports:    []sdk.Port{{Name: "http"}, {Name: "a-long-name-of-a-port", Number: 8080}},
 	}
 	if is("create/exited") || is("command/replaces") {

@@ -320,6 +320,26 @@ func wantCode(t T, err error, code sdk.Code, format string, args ...any) {
 	if got := sdk.CodeOf(err); got != code {
 		t.Errorf(format+": %v (code %q), want code %q", append(args, err, got, code)...)
 	}
+	if e, ok := errors.AsType[*sdk.Error](err); ok && e.Message == "" {
+		t.Errorf(format+": ErrorDetail.message is empty, want what has failed and where", args...)
+	}
+}
+
+// wantField checks one value.
+func wantField[V any](t T, name string, got, want V) {
+	t.Helper()
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("%s is %.200q, want %.200q", name, fmt.Sprintf("%+v", got), fmt.Sprintf("%+v", want))
+	}
+}
+
+// wantRecent checks the optional time of something that has happened during the check. It allows for the clock of
+// another machine, but not for another time zone.
+func wantRecent(t T, name string, at time.Time) {
+	t.Helper()
+	if !at.IsZero() && time.Since(at).Abs() > 25*time.Minute {
+		t.Errorf("%s is %s, want about %s", name, at.UTC(), time.Now().UTC())
+	}
 }
 
 // wantInvalid checks that an error is InvalidConfig and names an attribute.

@@ -25,13 +25,16 @@ type ComputeFixture struct {
 	Talks json.RawMessage // an instance that writes "out 1" to "out 5" to stdout and "err 1" to stderr, and keeps running
 	Fails json.RawMessage // an instance that cannot start, because its program does not exist
 	// Stubborn is an instance that ignores the request to stop, such as SIGTERM. It writes "stubborn" to stdout as soon
-	// as it does. If the driver does not declare CapLogs, it must ignore the request from its start.
+	// as it does. Without CapLogs and Written, it must ignore the request from its start.
 	Stubborn json.RawMessage
 	// Shows is an instance that writes the value of its environment variable CONFORMANCE to stdout, then the mounted
 	// file conformance/data.txt if it exists, and keeps running.
 	Shows json.RawMessage
 	// ShowsHosts is an instance that writes its /etc/hosts to stdout, and keeps running.
 	ShowsHosts json.RawMessage
+	// Shell is an instance that runs its environment variable CONFORMANCE as a script of /bin/sh, in the directory to
+	// which the paths of mounts are relative. The scripts need no other programs than those of BusyBox.
+	Shell json.RawMessage
 
 	Ports []sdk.Port   // the ports that the instances listen on
 	Gone  sdk.Artifact // an artifact whose source does not exist
@@ -78,6 +81,7 @@ func ComputeChecks(open func(T) ComputeFixture) []Check {
 		computeInterrupted, computeDestroy, computeRead,
 		computeAdopt, computeStreams, computeLogs, computeValues, computeCommand, computeTerminal, computeLimits,
 		computeHosts, computeProject, computeRemote, computeBackend, computeMachine, computeShared,
+		computeSources, computeInside, computeSessions, computeResources, computeEngine,
 	} {
 		for _, c := range group {
 			checks = append(checks, Check{c.name, c.promise, func(t T) {
@@ -120,6 +124,14 @@ func (c *computeRun) needsCapability(capability sdk.Capability) {
 	}
 	if !slices.Contains(d.Capabilities, capability) {
 		c.Skipf("not run: the driver does not declare capability %q", capability)
+	}
+}
+
+// needsFeature skips the check if the target reports an attribute such as sdk.UnlimitedMemory.
+func (c *computeRun) needsFeature(unsupported string) {
+	c.Helper()
+	if why := c.attributes(c, c.Driver)[unsupported]; why != "" {
+		c.Skipf("not run: the target reports %s: %s", unsupported, why)
 	}
 }
 
@@ -286,15 +298,10 @@ func asked(spec sdk.InstanceSpec) sdk.Instance {
 
 func (c *computeRun) labels(what string, got, want sdk.Instance) {
 	c.Helper()
-	type labels struct {
-		id, cluster, service, revision string
-		generation                     uint64
-		number                         int
-	}
-	of := func(i sdk.Instance) labels {
-		return labels{i.ID, i.Cluster, i.Service, i.RevisionDigest, i.Generation, i.Revision}
-	}
-	if of(got) != of(want) {
-		c.Errorf("%s: labels are %+v, want %+v", what, of(got), of(want))
-	}
+	wantField(c, what+": Instance.id", got.ID, want.ID)
+	wantField(c, what+": Instance.cluster", got.Cluster, want.Cluster)
+	wantField(c, what+": Instance.generation", got.Generation, want.Generation)
+	wantField(c, what+": Instance.service", got.Service, want.Service)
+	wantField(c, what+": Instance.revision", got.Revision, want.Revision)
+	wantField(c, what+": Instance.revision_digest", got.RevisionDigest, want.RevisionDigest)
 }

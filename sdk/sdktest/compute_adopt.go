@@ -190,6 +190,9 @@ var computeAdopt = []computeCheck{
 				}
 				return hasDrifted(changed, made)
 			})
+			if changed.Drift != nil {
+				wantRecent(c, "Drift.since", changed.Drift.Since)
+			}
 			listed, _ := c.listed(spec.ID)
 			c.sameDrift("List", listed, changed)
 			if c.Reopen == nil {

@@ -47,6 +47,9 @@ var computeArtifacts = []computeCheck{
 			if p.Done < last.Done {
 				c.Errorf("progress went back from %d to %d bytes", last.Done, p.Done)
 			}
+			if p.Total > 0 && p.Done > p.Total {
+				c.Errorf("FetchResponse.done is %d, more than the total of %d bytes", p.Done, p.Total)
+			}
 			last = p
 		})
 		if err != nil {

@@ -3,6 +3,8 @@ package sdktest
 import (
 	"encoding/json"
 	"net"
+	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -34,6 +36,19 @@ var computeCreate = []computeCheck{
 				c.Errorf("address of port %q is %q, want host:port", p.Name, i.Addresses[p.Name])
 			}
 		}
+	}},
+	{"port/direct", "a direct port has the given address, also in a new process", func(c *computeRun) {
+		c.needsCapability(sdk.CapDirect)
+		c.needsFeature(sdk.UnsupportedProjects)
+		spec, address := c.spec(), FreeAddress(c)
+		port := sdk.Port{Name: "direct", Number: int(netip.MustParseAddrPort(address).Port()), Direct: address}
+		spec.Ports = append(slices.Clone(spec.Ports), port)
+		wantField(c, "the address of a port with Port.direct", c.create(spec).Addresses[port.Name], address)
+
+		if c.Reopen != nil {
+			c.reopen()
+		}
+		wantField(c, "the inspected address of a port with Port.direct", c.running(spec.ID).Addresses[port.Name], address)
 	}},
 	{"create/same-id-once", "I4: a repeated Create returns the existing instance", func(c *computeRun) {
 		spec := c.spec()

@@ -57,6 +57,7 @@ var computeDestroy = []computeCheck{
 		spec.Config = c.Exits
 		c.create(spec)
 		i := c.exited(spec.ID)
+		wantRecent(c, "Exit.at", i.Exit.At)
 		if i.Exit.Message == "" || (i.Exit.Code == 0 && i.Exit.Signal == "") {
 			c.Errorf("exit is %+v, want a status other than 0 and a message", *i.Exit)
 		}

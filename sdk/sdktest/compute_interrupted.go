@@ -171,11 +171,12 @@ var computeInterrupted = []computeCheck{
 // running program would still stop when asked.
 func (c *computeRun) awaitStubborn(id string) {
 	c.Helper()
-	if c.Stubborn == nil || !slices.Contains(describe(c.Context(), c, c.Driver).Capabilities, sdk.CapLogs) {
+	isReadable := c.Written != nil || c.declares(sdk.CapLogs)
+	if c.Stubborn == nil || !isReadable {
 		return
 	}
 	eventually(c, c.patience(), `the stubborn instance writes "stubborn"`, func() bool {
-		return slices.Contains(c.output(id, "stdout"), "stubborn")
+		return slices.Contains(c.written(id), "stubborn")
 	})
 }
 

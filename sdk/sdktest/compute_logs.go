@@ -84,6 +84,7 @@ func checkLogs(c *computeRun) {
 		n := 0
 		err := c.Driver.Logs(c.Context(), spec.ID, opts, func(l sdk.LogLine) error {
 			n++
+			wantRecent(c, "LogsResponse.time", l.Time)
 			if l.Stream == "stderr" {
 				errs = append(errs, l.Text)
 			} else {
@@ -107,8 +108,10 @@ func checkLogs(c *computeRun) {
 		}
 	}
 	if n := read(sdk.LogOptions{Tail: 2}); n != 2 {
-		c.Errorf("Tail 2 returns %d lines", n)
+		c.Fatalf("LogsRequest.tail 2 returns %d lines", n)
 	}
+	// The line of stderr may be anywhere between the others.
+	wantField(c, "stdout with LogsRequest.tail, which selects the last lines,", out, want[len(want)-len(out):])
 }
 
 func checkFollowEnds(c *computeRun) {
@@ -137,6 +140,9 @@ func checkFollowEnds(c *computeRun) {
 	case <-following.Done():
 	case <-time.After(limit):
 	}
+	throughout(c, c.aWhile()/5, "Logs with LogsRequest.follow continues while the instance runs", func() bool {
+		return len(ended) == 0
+	})
 	c.destroy(spec.ID)
 
 	select {

@@ -14,11 +14,12 @@ import (
 var computeProject = []computeCheck{
 	{"project/closed", "an instance on the bridge of a project has only loopback addresses", func(c *computeRun) {
 		c.needsCapability(sdk.CapProjects)
+		c.needsFeature(sdk.UnsupportedProjects)
 		spec := c.spec()
 		spec.Project = "conformance"
 		created := c.create(spec)
 		if created.IP == "" {
-			c.Skipf("not run: the target creates no bridges")
+			c.Fatalf("Instance.ip is empty: use the bridge of CreateRequest.project, or report %s", sdk.UnsupportedProjects)
 		}
 
 		if ip, err := netip.ParseAddr(created.IP); err != nil || !ip.Is4() {
@@ -59,6 +60,9 @@ var computeProject = []computeCheck{
 		}
 		if found.Dir == "" {
 			c.Skipf("not run: the target does not share the files of this machine")
+		}
+		if resolved, err := filepath.EvalSymlinks(dir); err == nil {
+			wantField(c, "FindVolumeResponse.dir", found.Dir, resolved)
 		}
 
 		_, err = finder.FindVolume(c.Context(), sdk.VolumeQuery{Source: filepath.Join(dir, "missing")})

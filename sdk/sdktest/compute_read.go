@@ -21,6 +21,21 @@ var computeRead = []computeCheck{
 		c.labels("List", found, asked(spec))
 		c.same("List", found, made)
 	}},
+	{"inspect/fresh", "a new instance reports nothing that would make the daemon wait or replace it", func(c *computeRun) {
+		i := c.running(c.create(c.spec()).ID)
+		wantField(c, "Instance.exit", i.Exit, nil)
+		wantField(c, "Instance.waits_for", i.WaitsFor, "")
+		if i.Drift != nil {
+			wantField(c, "the number of Drift.changes", len(i.Drift.Changes), 0)
+			wantField(c, "Drift.urgent", i.Drift.Urgent, false)
+			wantField(c, "Drift.stopping", i.Drift.Stopping, false)
+		}
+		for _, name := range i.LoopbackPorts {
+			if i.Addresses[name] == "" {
+				c.Errorf("Instance.loopback_ports has %q, want names of ports", name)
+			}
+		}
+	}},
 	{"inspect/unknown-id", "Inspect of an unknown id is NotFound", func(c *computeRun) {
 		_, err := c.Driver.Inspect(c.Context(), newID("unknown"))
 		wantCode(c, err, sdk.CodeNotFound, "Inspect of an unknown id")

@@ -194,6 +194,14 @@ func checkUsage(c *computeRun) {
 	if len(samples) < 3 {
 		c.Fatalf("Usage returned %d samples of the instance within %s: %v", len(samples), c.patience(), err)
 	}
+	last := samples[len(samples)-1]
+	if last.At.IsZero() {
+		c.Errorf("UsageSample.at is missing, so the daemon cannot compute a rate")
+	}
+	if (last.Memory == 0) == (last.NoMemory == "") {
+		c.Errorf("UsageSample.memory is %d and UsageSample.no_memory %q, want either bytes or a reason",
+			last.Memory, last.NoMemory)
+	}
 	for n := 1; n < len(samples); n++ {
 		before, after := samples[n-1], samples[n]
 		if after.CPUNanos < before.CPUNanos || after.At.Before(before.At) || after.Memory < 0 {

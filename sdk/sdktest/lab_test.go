@@ -127,6 +127,8 @@ func (l *lab) spoil(desc sdk.Description) sdk.Description {
 		desc.Workload = append(sdk.Schema{{Name: "device", Type: cty.String, Doc: "Anything."}}, desc.Workload...)
 	case "holds without saying so":
 		desc.Capabilities = slices.DeleteFunc(desc.Capabilities, func(c sdk.Capability) bool { return c == sdk.CapHold })
+	case "ignores TLS":
+		desc.Capabilities = append(desc.Capabilities, sdk.CapTLS, sdk.CapTLSChallenge)
 	case "ignores filters":
 		desc.Capabilities = append(desc.Capabilities,
 			sdk.CapWildcardHosts, sdk.CapAllow, sdk.CapRateLimit, sdk.CapRedirect, sdk.CapExactRedirect,

@@ -76,6 +76,7 @@ func (p *plane) claim(r *planeRoute, preview string) *member {
 		}
 	}
 	if len(choice) == 0 {
+		r.unserved++
 		return nil
 	}
 	r.turn++
@@ -215,9 +216,15 @@ func (l *line) forward(w http.ResponseWriter, r *http.Request, route *planeRoute
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	defer context.AfterFunc(m.ctx, cancel)()
+	if r.Header.Get("Upgrade") != "" {
+		go l.plane.cutAfterDrain(ctx, route, m)
+	}
 	proxy := httputil.ReverseProxy{
 		Rewrite: func(pr *httputil.ProxyRequest) {
 			pr.Out.URL.Scheme, pr.Out.URL.Host = "http", m.Address
+			if l.plane.is("sends the endpoint as the host") {
+				pr.Out.Host = ""
+			}
 			if !l.plane.is("passes the preview header on") {
 				pr.Out.Header.Del(sdk.PreviewHeader)
 			}
@@ -243,6 +250,18 @@ func (l *line) forward(w http.ResponseWriter, r *http.Request, route *planeRoute
 	}
 	defer func() { l.plane.done(route, m, began, reached, failure) }()
 	proxy.ServeHTTP(w, r.WithContext(ctx))
+}
+
+// cutAfterDrain ends the connections of an endpoint some time after it has left its route.
+func (p *plane) cutAfterDrain(ctx context.Context, route *planeRoute, m *member) {
+	for pause(ctx, 10*time.Millisecond) == nil {
+		p.mu.Lock()
+		inRoute, drain := m.inRoute, route.spec.Drain
+		p.mu.Unlock()
+		if !inRoute && pause(ctx, drain) == nil {
+			m.cut()
+		}
+	}
 }
 
 // whole reads a complete answer before it is forwarded.

@@ -22,13 +22,14 @@ type logless struct {
 	sdk.VolumeFinder
 	sdk.Executor
 	sdk.ObstacleFinder
+	sdk.TargetRemover
 }
 
 func withoutLogs(_ sdktest.T, d sdk.Compute) sdk.Compute {
 	return &logless{
 		d, d.(sdk.ArtifactKeeper), d.(sdk.ContentReader), d.(sdk.EvidenceFinder), d.(sdk.Attacher),
 		d.(sdk.VersionLister), d.(sdk.WorkloadChecker), d.(sdk.HealthCommander),
-		d.(sdk.ImageDescriber), d.(sdk.VolumeFinder), d.(sdk.Executor), d.(sdk.ObstacleFinder),
+		d.(sdk.ImageDescriber), d.(sdk.VolumeFinder), d.(sdk.Executor), d.(sdk.ObstacleFinder), d.(sdk.TargetRemover),
 	}
 }
 

@@ -47,6 +47,8 @@ func MetricsChecks(open func(T) MetricsFixture) []Check {
 	checks = append(checks, writeChecks(open)...)
 	return append(checks,
 		Check{"query/window", "Query returns samples of the window, oldest first", func(t T) { checkQuery(t, open(t)) }},
+		Check{"query/step", "a series has at most one sample for each step", func(t T) { checkStep(t, open(t)) }},
+		Check{"query/instance", "a series names its instance by the given label", func(t T) { checkInstance(t, open(t)) }},
 		Check{"query/repeatable", "the same query gives the same answer", func(t T) {
 			f := open(t)
 			first, err := f.Driver.Query(t.Context(), f.Query)
@@ -203,6 +205,30 @@ func checkQuery(t T, f MetricsFixture) {
 		}
 		if len(s.Samples) == 0 {
 			t.Errorf("series %v has no samples", s.Labels)
+		}
+	}
+}
+
+func checkStep(t T, f MetricsFixture) {
+	f.Query.Window /= 2
+	f.Query.Step = f.Query.Window / 2
+	for _, s := range ask(t, f, f.Query).Series {
+		if len(s.Samples) > 3 { // the steps of a backend need not begin with the window
+			t.Fatalf("a window of two steps has %d samples: keep one for each QueryRequest.step", len(s.Samples))
+		}
+	}
+}
+
+func checkInstance(t T, f MetricsFixture) {
+	series := ask(t, f, f.Query).Series
+	if len(series) == 0 || len(series[0].Labels) == 0 {
+		t.Skipf("not run: the result of the query has no labels")
+	}
+
+	for label := range series[0].Labels {
+		f.Query.InstanceLabel = label
+		for _, s := range ask(t, f, f.Query).Series {
+			wantField(t, "Series.instance with QueryRequest.instance_label "+label, s.Instance, s.Labels[label])
 		}
 	}
 }

@@ -68,6 +68,7 @@ func (d *NoopMetrics) Query(ctx context.Context, q sdk.Query) (sdk.Result, error
 		step = max(q.Window, time.Second)
 	}
 	series := sdk.Series{Labels: map[string]string{"source": "noop"}}
+	series.Instance = series.Labels[q.InstanceLabel]
 	for at := q.At.Add(-q.Window).Add(step); !at.After(q.At); at = at.Add(step) {
 		series.Samples = append(series.Samples, sdk.Sample{At: at, Value: value})
 	}

@@ -31,14 +31,15 @@ type plane struct {
 
 // planeRoute is a route that the plane has, or one that was removed and still has requests in flight.
 type planeRoute struct {
-	spec    sdk.Route
-	before  sdk.Route // its value before the last change
-	removed bool
-	members map[string]*member // by endpoint, also those that have left
-	turn    int
-	held    chan struct{} // closed by release; nil: not held
-	limit   int
-	waiting int
+	spec     sdk.Route
+	before   sdk.Route // its value before the last change
+	removed  bool
+	members  map[string]*member // by endpoint, also those that have left
+	turn     int
+	held     chan struct{} // closed by release; nil: not held
+	limit    int
+	waiting  int
+	unserved uint64
 }
 
 // member is an endpoint of a route.
@@ -194,6 +195,7 @@ func (p *plane) observe(id string) (sdk.Observation, error) {
 		return sdk.Observation{}, sdk.NotFound("there is no route %q", id)
 	}
 	o := sdk.Observation{Route: id, Generation: r.spec.Generation, Listening: !r.removed, Held: r.waiting}
+	o.Unserved = r.unserved
 	for _, pool := range r.spec.Pools {
 		seen := sdk.PoolObservation{
 			Revision: pool.Revision, Weight: pool.Weight, Preview: pool.Preview && !p.is("does not observe previews"),

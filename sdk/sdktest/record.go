@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/instarhq/instar/sdk/internal/contract"
 )
 
 // Status is the result of a check.
@@ -31,6 +33,8 @@ type Result struct {
 	Detail  string        `json:"detail,omitempty"` // what the driver did, or the reason why the check was skipped
 	Errors  []string      `json:"-"`                // the errors of a failed check, which Detail has together
 	Took    time.Duration `json:"took"`
+	// Fields are those of the protocol that a failed check is responsible for, such as "Volume.read_only".
+	Fields []string `json:"fields,omitempty"`
 }
 
 // Record runs one check without the testing package. A check that does not end within limit has failed, and its
@@ -78,12 +82,15 @@ func (r *recorder) result(took time.Duration) Result {
 	out := Result{Name: r.name, Status: Passed, Took: took}
 	switch {
 	case r.failed:
-		out.Status, out.Errors = Failed, slices.Clone(r.errors)
+		out.Status, out.Errors, out.Fields = Failed, slices.Clone(r.errors), contract.FieldsOf(r.name)
 	case r.skipped:
 		out.Status = Skipped
 	}
 	if out.Status != Passed {
 		out.Detail = strings.Join(r.log, "\n")
+	}
+	if len(out.Fields) > 0 {
+		out.Detail += "\nfields of this check: " + strings.Join(out.Fields, ", ")
 	}
 	return out
 }

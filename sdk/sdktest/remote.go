@@ -29,10 +29,13 @@ var computeRemote = []computeCheck{
 		c.create(spec)
 
 		r := c.running(spec.ID).Readiness
-		if r == nil || !r.Checked {
+		switch {
+		case r == nil || !r.Checked:
 			c.Skipf("not run: the target leaves the checks to the daemon")
-		} else if r.Ready {
+		case r.Ready:
 			c.Errorf("the instance is ready, although nothing listens at the port of its check")
+		case r.Reason == "":
+			c.Errorf("Readiness.reason is empty, want why the instance is not ready")
 		}
 	}},
 }

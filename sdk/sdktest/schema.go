@@ -22,6 +22,10 @@ type refusal struct {
 // configuration.
 func refusals(t T, schema sdk.Schema, sound json.RawMessage) []refusal {
 	t.Helper()
+	if err := sdk.Decode(schema, sound, &map[string]any{}); err != nil {
+		t.Errorf("the schema of Describe refuses the configuration of the checks, and so would the daemon: %v", err)
+	}
+
 	list := []refusal{{"no_such_attribute", withAttribute(t, sound, "no_such_attribute", `1`), "an unknown attribute"}}
 	for _, a := range schema {
 		if wrong := wrongValue(a.Type); wrong != "" {

@@ -15,6 +15,14 @@ const (
 )
 
 var computeShared = []computeCheck{
+	{"target/removal-keeps", "RemoveTarget does not change instances", func(c *computeRun) {
+		c.needsCapability(sdk.CapTargetRemoval)
+		c.needs(c.Reopen != nil, "Reopen")
+		made := c.create(c.spec())
+		removeTarget(c, c.Driver)
+		c.reopen()
+		c.same("after RemoveTarget", c.running(made.ID), made)
+	}},
 	{"backend/foreign", foreignPromise, func(c *computeRun) {
 		unchanged := c.watchForeign(c)
 		id := c.create(c.spec()).ID
@@ -41,6 +49,17 @@ var computeShared = []computeCheck{
 }
 
 var trafficShared = []trafficCheck{
+	{"target/removal-keeps", "RemoveTarget does not change routes", func(c *trafficRun) {
+		if !c.has(sdk.CapTargetRemoval) {
+			c.Skipf("not run: the driver does not declare capability %q", sdk.CapTargetRemoval)
+		}
+		c.needsReopen()
+		r := next(c.route(), pool(1, 1, c.closed(1)))
+		c.apply(r)
+		removeTarget(c, c.Driver)
+		c.Driver = c.Reopen(c)
+		c.inEffect(r)
+	}},
 	{"backend/foreign", foreignPromise, func(c *trafficRun) {
 		unchanged := c.watchForeign(c)
 		r := next(c.route(), pool(1, 1, c.closed(1)))

@@ -65,7 +65,7 @@ func (d *soundCompute) Describe(context.Context) (sdk.Description, error) {
 			sdk.CapCommand, sdk.CapHealthCommand, sdk.CapExpandMounts, sdk.CapTerminal, sdk.CapSecrets, sdk.CapVolumes,
 			sdk.CapUploads, sdk.CapProcesses, sdk.CapContainers, sdk.CapSandbox,
 			sdk.CapHosts, sdk.CapProjects, sdk.CapImages, sdk.CapFindVolumes, sdk.CapExec,
-			sdk.CapObstacles, sdk.CapReadiness,
+			sdk.CapObstacles, sdk.CapReadiness, sdk.CapTargetRemoval,
 		}, Target: targetSchema, Workload: instanceSchema,
 	}), nil
 }

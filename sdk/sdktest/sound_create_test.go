@@ -154,6 +154,11 @@ func (d *soundCompute) make(ctx context.Context, t thing, behaviour string) (sdk
 		if d.is("does not lock") {
 			t.name += "-" + time.Now().String()
 		}
+		if behaviour == "shell" {
+			if err := d.runScript(&t); err != nil {
+				return sdk.Instance{}, err
+			}
+		}
 		if err := d.world.put(t); err != nil {
 			return sdk.Instance{}, err
 		}

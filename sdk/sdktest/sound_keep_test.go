@@ -44,7 +44,7 @@ func (d *soundCompute) Fetch(_ context.Context, a sdk.Artifact, progress func(sd
 		if d.is("fetch is not idempotent") {
 			return sdk.Conflict("%s is there already", a.Digest)
 		}
-	} else if missing(a) || filepath.IsAbs(a.Source) {
+	} else if missing(a) || filepath.IsAbs(a.Source) && !d.is("fetches any digest") {
 		return sdk.NotFound("there is no %s", a.Source)
 	}
 	d.world.keep(a.Digest, a.Source)

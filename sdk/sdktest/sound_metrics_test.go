@@ -85,6 +85,9 @@ func (d *soundMetrics) Query(ctx context.Context, q sdk.Query) (sdk.Result, erro
 	if d.fault == "asks its own clock" {
 		q.At = time.Now()
 	}
+	if q.Step == 0 {
+		q.Step = time.Second
+	}
 	if q.Text == "stale" {
 		return d.stale(q), nil
 	}

@@ -2,6 +2,7 @@ package sdktest_test
 
 import (
 	"context"
+	"path"
 	"strings"
 	"testing"
 	"time"
@@ -184,6 +185,9 @@ func (d *soundCompute) Logs(ctx context.Context, id string, opts sdk.LogOptions,
 		if first && opts.Tail > 0 {
 			at = max(0, len(t.out)-opts.Tail)
 		}
+		if opts.Tail > 0 && d.is("takes the first lines for the tail") {
+			at, t.out = 0, t.out[:opts.Tail]
+		}
 		for ; at < len(t.out); at++ {
 			l := t.out[at]
 			if d.is("logs backwards") {
@@ -230,6 +234,16 @@ func soundComputeFixture(
 ) func(sdktest.T) sdktest.ComputeFixture {
 	return func(t sdktest.T) sdktest.ComputeFixture {
 		w, l, req := newWorld(), newLab(fault), request(t)
+		source := "demo"
+		var shell []byte // the real drivers run the other scripts
+		switch path.Base(t.Name()) {
+		case "declarations", "writers":
+			t.Skipf("not run: it needs a container engine; the tests of the driver docker run it")
+		case "isolated", "children":
+			shell = behaves("shell")
+		case "source-rule", "other-digest":
+			source = t.TempDir()
+		}
 		l.isShared = strings.Contains(t.Name(), "shared/")
 		harness := l.harness(quick, &w.mu, &w.delay, func() { w.away(true) }, func() error { w.away(false); return nil })
 		if interrupts := strings.Contains(t.Name(), "-inside") ||
@@ -251,11 +265,11 @@ func soundComputeFixture(
 		}
 		open := func(t sdktest.T) sdk.Compute { return configured(t, fresh(t), req) }
 		return sdktest.ComputeFixture{
-			Driver: open(t), Configure: req, Artifact: sdk.Artifact{Source: "demo"},
+			Driver: open(t), Configure: req, Artifact: sdk.Artifact{Source: source},
 			Gone: sdk.Artifact{Source: "missing"}, Attested: sdk.Artifact{Source: "attested"},
 			Config: behaves("runs"), Exits: behaves("exits"), Talks: behaves("talks"), Fails: behaves("fails"),
 			Stubborn: behaves("stubborn"), Shows: behaves("shows"), Ports: []sdk.Port{{Name: "http"}}, Mounts: true,
-			ShowsHosts: behaves("shows hosts"), Reopen: open, Unconfigured: fresh, Crash: open,
+			ShowsHosts: behaves("shows hosts"), Reopen: open, Unconfigured: fresh, Crash: open, Shell: shell,
 			Harness: harness,
 			Other: func(t sdktest.T) (sdk.Compute, sdk.ConfigureRequest) {
 				other := request(t)

@@ -24,6 +24,24 @@ func (d *soundTraffic) CheckRoute(ctx context.Context, route sdk.Route) error {
 
 func (d *soundCompute) addReadiness(i *sdk.Instance, spec sdk.InstanceSpec) {
 	if len(spec.Checks) > 0 {
-		i.Readiness = &sdk.Readiness{Checked: true, Ready: d.is("calls a running instance ready")}
+		i.Readiness = &sdk.Readiness{Checked: true, Ready: d.is("calls a running instance ready"), Reason: "no answer"}
 	}
+}
+
+// RemoveTarget implements sdk.TargetRemover.
+func (d *soundCompute) RemoveTarget(context.Context) error {
+	if d.is("removes everything with its target") {
+		for _, t := range d.world.of(d.cluster) {
+			d.world.remove(t.name)
+		}
+	}
+	return nil
+}
+
+// RemoveTarget implements sdk.TargetRemover.
+func (d *soundTraffic) RemoveTarget(ctx context.Context) error {
+	if d.is("removes everything with its target") {
+		return d.Remove(ctx, d.plane.list()[0], 100, 0)
+	}
+	return nil
 }

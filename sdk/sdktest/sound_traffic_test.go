@@ -67,7 +67,7 @@ func (d *soundTraffic) Describe(context.Context) (sdk.Description, error) {
 		Name: "sound", Version: "1.0.0", Kind: sdk.KindTraffic, Scope: sdk.ScopeNode,
 		Doc: "A driver that keeps its contract.",
 		Capabilities: []sdk.Capability{
-			sdk.CapHTTP, sdk.CapTCP, sdk.CapHold, sdk.CapLatencies, sdk.CapSticky, sdk.CapRouteCheck,
+			sdk.CapHTTP, sdk.CapTCP, sdk.CapHold, sdk.CapLatencies, sdk.CapSticky, sdk.CapRouteCheck, sdk.CapTargetRemoval,
 		},
 		Target: targetSchema, Workload: routeSchema,
 	}
@@ -184,6 +184,9 @@ func (d *soundTraffic) Apply(ctx context.Context, r sdk.Route) error {
 	}
 	if err := d.lab.decode(routeSchema, r.Config); err != nil {
 		return err
+	}
+	if r.Filters != nil && !d.is("ignores filters") && !d.is("accepts any route") {
+		return sdk.Unsupported("this driver has no filters")
 	}
 	plainRoute := r
 	plainRoute.Config = nil

@@ -13,5 +13,5 @@ func (d *soundCompute) ListVersions(_ context.Context, source string) ([]string,
 	if source == "missing" && !d.is("has no versions of what does not exist") {
 		return nil, sdk.NotFound("there is no %s", source)
 	}
-	return nil, nil
+	return []string{source}, nil
 }

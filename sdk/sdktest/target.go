@@ -56,3 +56,12 @@ func (h *Harness) attributes(t T, d sdk.Driver) (attributes map[string]string) {
 	})
 	return attributes
 }
+
+func removeTarget(t T, d sdk.Driver) {
+	t.Helper()
+	remover, ok := d.(sdk.TargetRemover)
+	if !ok {
+		t.Fatalf("the driver declares capability %q but does not implement its interface", sdk.CapTargetRemoval)
+	}
+	_ = within(t, patience, "RemoveTarget", remover.RemoveTarget) // it may refuse to remove what is in use
+}

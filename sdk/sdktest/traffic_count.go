@@ -20,6 +20,30 @@ var trafficCounts = []trafficCheck{
 		}
 		c.counts(r, 4, 2)
 	}},
+	{"observe/fresh", "a route that works reports no drift and no failure", func(c *trafficRun) {
+		r := next(c.route(), pool(1, 1, startBackend(c, 1).address))
+		cl := c.client(r)
+		c.apply(r)
+		cl.want(c, 1)
+
+		o := c.observe(r.ID)
+		wantField(c, "ObserveResponse.drift", o.Drift, nil)
+		wantField(c, "ObserveResponse.unserved", o.Unserved, 0)
+		wantField(c, "EndpointObservation.reason", c.endpoint(r, 0).Reason, "")
+	}},
+	{"observe/unserved", "the data plane counts the requests that no endpoint gets", func(c *trafficRun) {
+		c.require()
+		c.needsFeature(sdk.UnsupportedCounts)
+		r := next(c.route())
+		c.apply(r)
+		for range 3 {
+			c.ask(insider, r, "a.example/").want(503)
+		}
+
+		eventually(c, c.patience(), "ObserveResponse.unserved counts 3 requests to a route without endpoints", func() bool {
+			return c.observe(r.ID).Unserved == 3
+		})
+	}},
 	{"latencies/counts", "every answer is counted once, by the time that it took", func(c *trafficRun) {
 		c.needsFeature(sdk.UnsupportedCounts)
 		if !c.has(sdk.CapLatencies) {

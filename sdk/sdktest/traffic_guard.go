@@ -17,6 +17,8 @@ var trafficGuards = []trafficCheck{
 	{"guard/allow-tcp", "clients outside the allowed networks cannot use a tcp route", checkAllowTCP},
 	{"guard/spellings", "no other spelling of a guarded host or path reaches an open route", checkSpellings},
 	{"guard/rate-limit", "a client over the limit gets 429, also after a switch, and others do not", checkRateLimit},
+	{"guard/rate-period", "a client over the limit passes again after the period", checkRatePeriod},
+	{"guard/undeclared", "a route with a guard that the driver lacks is refused, and not served openly", checkUndeclared},
 	{"guard/basic-auth", "only users with their password pass, and none while their file is missing", checkBasicAuth},
 	{"guard/forward-auth", "only requests that the server accepts pass, with its headers", checkForwardAuth},
 }
@@ -96,6 +98,31 @@ func checkRateLimit(c *trafficRun) {
 	c.apply(next(r, pool(2, 1, c.serveHTTP(mirror))))
 	c.ask(outsider, r, "a.example/").want(429)
 	c.ask(insider, r, "a.example/").want(200)
+}
+
+func checkRatePeriod(c *trafficRun) {
+	r := c.filtered(sdk.Filters{RateLimit: &sdk.RateLimit{Requests: 1, Per: time.Second}})
+	c.ask(insider, r, "a.example/").want(200)
+	eventually(c, c.patience(), "a second request passes after a RateLimit.per of 1s", func() bool {
+		<-time.After(250 * time.Millisecond) // each request keeps its connection until the end of the check
+		return c.ask(insider, r, "a.example/").status == 200
+	})
+}
+
+func checkUndeclared(c *trafficRun) {
+	c.require()
+	for capability, f := range map[sdk.Capability]sdk.Filters{
+		sdk.CapAllow:       onlyInsider,
+		sdk.CapRateLimit:   {RateLimit: &sdk.RateLimit{Requests: 1, Per: time.Second}},
+		sdk.CapBasicAuth:   {BasicAuth: &sdk.BasicAuth{UsersFile: filepath.Join(c.TempDir(), "users"), Realm: "shop"}},
+		sdk.CapForwardAuth: {ForwardAuth: &sdk.ForwardAuth{URL: "http://" + c.closed(1)}},
+	} {
+		r := next(c.route(), pool(1, 1, c.closed(1)))
+		r.Filters = &f
+		if !c.has(capability) && c.Driver.Apply(c.Context(), r) == nil {
+			c.Fatalf("Apply accepts Route.filters that need the undeclared capability %q: return Unsupported", capability)
+		}
+	}
 }
 
 func checkBasicAuth(c *trafficRun) {

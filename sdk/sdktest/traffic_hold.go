@@ -1,6 +1,7 @@
 package sdktest
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -84,8 +85,12 @@ var trafficHold = []trafficCheck{
 		cl := c.client(r)
 		c.apply(r)
 		c.hold(r, sdk.HoldLimits{Timeout: 300 * time.Millisecond})
-		eventually(c, c.patience(), "the route answers again", func() bool {
-			status, _, err := cl.get(c.Context(), "/")
+
+		// The limit is below the default of 10 seconds, unless the machine is busy.
+		ctx, cancel := context.WithTimeout(c.Context(), 4*c.soon())
+		defer cancel()
+		eventually(c, 4*c.soon(), "the route answers again after a HoldRequest.timeout of 300ms", func() bool {
+			status, _, err := cl.get(ctx, "/")
 			return err == nil && status == 200
 		})
 	}},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -13,6 +14,19 @@ import (
 )
 
 var trafficRequests = []trafficCheck{
+	{"prefer/fallback", "other endpoints get requests only while no preferred one accepts them", func(c *trafficRun) {
+		c.require(sdk.CapPrefer)
+		near, far := startBackend(c, 1), startBackend(c, 2)
+		r := c.route()
+		for n, preferred := range []string{near.address, c.closed(1)} {
+			r = next(r, pool(1, 1, far.address, preferred))
+			r.Pools[0].Preferred = []string{r.Pools[0].Endpoints[1].ID}
+			c.apply(r)
+			for range 30 {
+				c.client(r).want(c, n+1)
+			}
+		}
+	}},
 	{"switch/weights", "requests follow the weights", func(c *trafficRun) {
 		c.needsFeature(sdk.UnsupportedSplit)
 		one, two, none := startBackend(c, 1), startBackend(c, 2), startBackend(c, 3)
@@ -122,8 +136,8 @@ var trafficRequests = []trafficCheck{
 		if e.State != sdk.EndpointUp {
 			c.Errorf("after 20 successful requests the endpoint is %q, want up", e.State)
 		}
-		if l := e.Latency; l.Count != 20 || l.P50 <= 0 || l.P50 > l.P99 || l.P99 > l.Max {
-			c.Errorf("after 20 requests the latency is %+v", l)
+		if l := e.Latency; l.Count != 20 || l.P50 <= 0 || !slices.IsSorted([]time.Duration{l.P50, l.P90, l.P99, l.Max}) {
+			c.Errorf("after 20 requests the latency is %+v, want their count and 0 < p50 <= p90 <= p99 <= max", l)
 		}
 	}},
 	{
@@ -147,6 +161,7 @@ func checkSwitches(c *trafficRun) {
 	backends := []*backend{startBackend(c, 1), startBackend(c, 2)}
 	r := next(c.route(), pool(1, 1, backends[0].address))
 	cl := c.client(r)
+	r.Drain = c.patience()
 	c.apply(r)
 
 	// begun is the generation of the latest call of Apply, and applied is that of the latest call that has returned.

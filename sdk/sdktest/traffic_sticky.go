@@ -9,6 +9,21 @@ import (
 )
 
 var trafficSticky = []trafficCheck{
+	{"sticky/cookie", "the sticky revision has the lowest numbers, and the cookie has its age", func(c *trafficRun) {
+		c.needsFeature(sdk.UnsupportedSplit)
+		one, two, r := c.stickyRoute()
+		r = next(r, pool(1, 1, one.address), pool(2, 1, two.address))
+		cl := c.client(r)
+		c.apply(r)
+		cl.want(c, 2, "Cookie", sdk.ClientCookie+"="+plain(sdk.FirstClient))
+		cl.want(c, 1, "Cookie", sdk.ClientCookie+"="+plain(sdk.LastClient))
+
+		cookie, err := http.ParseSetCookie(c.ask(insider, r, "a.example/").want(200).header.Get("Set-Cookie"))
+		if err != nil {
+			c.Fatalf("a new client of a route with Route.sticky gets no cookie: %v", err)
+		}
+		wantField(c, "Sticky.max_age in the cookie", time.Duration(cookie.MaxAge)*time.Second, r.Sticky.MaxAge)
+	}},
 	{"sticky/stays", "a client that the new revision has served stays there while its weight grows", func(c *trafficRun) {
 		c.needsFeature(sdk.UnsupportedSplit)
 		one, two, r := c.stickyRoute()

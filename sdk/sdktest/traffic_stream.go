@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"time"
 
@@ -13,9 +14,21 @@ import (
 )
 
 var trafficStreams = []trafficCheck{
+	{"stream/unchanged", "host, path, query, headers and status pass unchanged", func(c *trafficRun) {
+		c.require()
+		r := next(c.route(), pool(1, 1, c.serveHTTP(mirror)))
+		c.apply(r)
+
+		const target = "/a%2Fb//c%20d/?z=%2F&a=1+2&z"
+		c.ask(insider, r, "shop.example:8080"+target, "Authorization: Bearer x", "Cookie: a=b", "X-List: 1", "X-List: 2").
+			want(200, "Got-Host", "shop.example:8080", "Got-Target", target, "Content-Type", "text/plain").
+			want(200, "Got-Authorization", "Bearer x", "Got-Cookie", "a=b", "Got-X-List", "1, 2").wantBody(mirrorText)
+		c.ask(insider, r, "shop.example/busy").want(503).wantBody(mirrorText)
+	}},
 	{"stream/parts", "an answer is streamed to the client, and continues through a switch", func(c *trafficRun) {
 		one, two := startBackend(c, 1), startBackend(c, 2)
 		r := next(c.route(), pool(1, 1, one.address))
+		r.Drain = c.patience()
 		cl := c.client(r)
 		c.apply(r)
 		answer, err := cl.http.Get(cl.base + "/parts")
@@ -74,13 +87,7 @@ var trafficStreams = []trafficCheck{
 			r.Drain = c.patience()
 			cl := c.client(r)
 			c.apply(r)
-			socket := c.dial(r)
-			socket.send("GET /upgrade HTTP/1.1\r\nHost: conformance.example\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n" +
-				"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n")
-			answer, err := http.ReadResponse(socket.reader, nil)
-			if err != nil || answer.StatusCode != http.StatusSwitchingProtocols {
-				c.Fatalf("upgrade: %+v, %v; want status 101", answer, err)
-			}
+			socket := c.upgrade(r)
 			socket.echoes("before the switch", 1)
 			if e := c.endpoint(r, 0); e.InFlight != 1 {
 				c.Errorf("with an upgraded connection, Observe reports %d in flight, want 1", e.InFlight)
@@ -98,6 +105,19 @@ var trafficStreams = []trafficCheck{
 			})
 		},
 	},
+	{"stream/drain-deadline", "an upgraded connection to a removed endpoint is closed after Drain", func(c *trafficRun) {
+		c.require()
+		r := next(c.route(), pool(1, 1, startBackend(c, 1).address))
+		r.Drain = 300 * time.Millisecond
+		c.apply(r)
+		socket := c.upgrade(r)
+		socket.echoes("before the switch", 1)
+
+		c.apply(next(r, pool(2, 1, startBackend(c, 2).address)))
+		if _, err := io.ReadAll(socket.reader); os.IsTimeout(err) {
+			c.Errorf("the connection is still open: close those of a removed endpoint after Route.drain")
+		}
+	}},
 	{
 		"stream/tcp",
 		"I5: a TCP connection continues through a switch and is counted; new connections go to the new revision",
@@ -188,6 +208,20 @@ func (c *trafficRun) dial(r sdk.Route) *connection {
 	}
 	c.atEnd(func() { _ = conn.Close() }) // it may be closed already
 	return &connection{c, conn, bufio.NewReader(conn)}
+}
+
+// upgrade opens a connection like a client of WebSocket.
+func (c *trafficRun) upgrade(r sdk.Route) *connection {
+	c.Helper()
+	socket := c.dial(r)
+	socket.send("GET /upgrade HTTP/1.1\r\nHost: conformance.example\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n" +
+		"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n")
+	answer, err := http.ReadResponse(socket.reader, nil)
+	if err != nil || answer.StatusCode != http.StatusSwitchingProtocols {
+		c.Fatalf("upgrade: %+v, %v; want status 101", answer, err)
+	}
+	_ = answer.Body.Close() // it has none
+	return socket
 }
 
 func (s *connection) send(text string) {

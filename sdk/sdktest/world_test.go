@@ -33,8 +33,9 @@ type thing struct {
 	started bool
 	exit    *sdk.Exit
 	out     []sdk.LogLine
-	hand    int  // how often it was changed by hand
-	spoken  bool // a client is or was attached to it
+	hand    int    // how often it was changed by hand
+	spoken  bool   // a client is or was attached to it
+	end     func() // ends its real processes; may be nil
 }
 
 func newWorld() *world {
@@ -158,6 +159,9 @@ func (w *world) stop(ctx context.Context, behaviour string, grace time.Duration)
 func (w *world) remove(name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if t := w.things[name]; t != nil && t.end != nil {
+		t.end()
+	}
 	delete(w.things, name)
 	w.tell()
 }

@@ -9,6 +9,7 @@ import (
 
 // wrongCompute are compute drivers with one fault each, and the check that must find it.
 var wrongCompute = []wrong{
+	{"removes everything with its target", "target/removal-keeps"},
 	{"counts the predecessor as an obstacle", "obstacle/none"},
 	{"calls a running instance ready", "readiness/failing"},
 	// I4
@@ -37,6 +38,7 @@ var wrongCompute = []wrong{
 	{"destroy leaves it there", "backend/lost-inside-destroy"},
 	{"destroy leaves it there", "watch/create-destroy"},
 	{"destroy waits for a stubborn instance", "destroy/stubborn"},
+	{"waits only for the first process", "destroy/children"},
 	{"kills at once", "destroy/stubborn"},
 	{"destroy does not heed its context", "destroy/cancelled"},
 	{"list misses instances", "list/complete-after-restart"},
@@ -90,10 +92,12 @@ var wrongCompute = []wrong{
 	{"probe blocks on cancel", "probe/at-once"},
 	{"following never ends", "logs/follow-ends"},
 	{"logs backwards", "logs/in-order"},
+	{"takes the first lines for the tail", "logs/in-order"},
 	{"usage goes back", "usage/grows"},
 	{"resolves anew each time", "resolve/pins"},
 	{"ignores the checksum", "resolve/wrong-checksum"},
 	{"calls a missing source internal", "resolve/missing-source"},
+	{"fetches any digest", "fetch/other-digest"},
 	{"fetch is not idempotent", "fetch/idempotent"},
 	{"an import is of no use", "artifact/export-import"},
 	{"import is not idempotent", "artifact/export-import"},
@@ -113,6 +117,7 @@ var wrongCompute = []wrong{
 	// What instances are given.
 	{"mangles unicode", "env/unchanged"},
 	{"mangles unicode", "limits/ids"},
+	{"passes its own environment on", "env/isolated"},
 	{"refuses long ids", "limits/ids"},
 	{"refuses what is not ASCII", "env/any-text"},
 	{"truncates at a limit", "limits/env"},

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/instarhq/instar/sdk/internal/contract"
 	"github.com/instarhq/instar/sdk/sdktest"
 )
 
@@ -78,7 +79,8 @@ func TestEveryCheckHasAWrongDriver(t *testing.T) {
 	} {
 		for _, c := range suite.checks {
 			name := kind + " " + c.Name
-			challenged := slices.ContainsFunc(suite.wrong, func(w wrong) bool { return w.check == c.Name })
+			challenged := slices.ContainsFunc(suite.wrong, func(w wrong) bool { return w.check == c.Name }) ||
+				len(contract.FieldsOf(c.Name)) > 0
 			switch reason := unchallenged[name]; {
 			case !challenged && reason == "":
 				t.Errorf("%s: no wrong driver has to fail it (%s): write one", name, c.Promise)

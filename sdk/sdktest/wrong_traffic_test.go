@@ -9,6 +9,8 @@ import (
 
 // wrongTraffic are traffic drivers with one fault each, and the check that must find it.
 var wrongTraffic = []wrong{
+	{"sends the endpoint as the host", "stream/unchanged"},
+	{"removes everything with its target", "target/removal-keeps"},
 	{"applies a route to check it", "route-check/harmless"},
 	// I7
 	{"accepts an older generation", "apply/older-generation"},
@@ -111,6 +113,8 @@ var wrongTraffic = []wrong{
 	{"probe blocks on cancel", "probe/at-once"},
 	{"blocks on cancel", "backend/slow"},
 	// What is refused.
+	{"accepts any route", "guard/undeclared"},
+	{"ignores TLS", "tls/challenge"},
 	{"accepts any route", "apply/invalid"},
 	{"accepts unknown attributes", "apply/unknown-attribute"},
 	{"accepts unknown attributes", "configure/unknown-attribute"},

@@ -39,7 +39,8 @@ func TestEveryCheckRuns(t *testing.T) {
 		t.Fatalf("report: %s, %v", table(t, r), err)
 	}
 	for _, result := range r.Results {
-		wantReason(t, result, "the driver does not declare capability", "does not have the scope cluster")
+		wantReason(t, result, "the driver does not declare capability", "does not have the scope cluster",
+			"not a path of this machine", "give -shell") // the warehouse runs no programs
 	}
 }
 

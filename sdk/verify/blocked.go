@@ -44,7 +44,7 @@ func (f *faults) sift(r sdktest.Result) sdktest.Result {
 	}
 	*f = append(*f, found...)
 	if len(found) == 0 && blocker != "" {
-		r.Status, r.Detail, r.Errors = sdktest.Skipped, "blocked by "+blocker, nil
+		r.Status, r.Detail, r.Errors, r.Fields = sdktest.Skipped, "blocked by "+blocker, nil, nil
 	}
 	return r
 }

@@ -16,7 +16,7 @@ func (v *verifier) compute(t sdktest.T) sdktest.ComputeFixture {
 		Driver: opened[sdk.Compute](p)(t), Configure: target.request, Artifact: sdk.Artifact{Source: v.options.Artifact},
 		Config: v.options.Workload, Exits: v.options.Exits, Talks: v.options.Talks,
 		Fails: v.options.Fails, Stubborn: v.options.Stubborn, Shows: v.options.Shows, ShowsHosts: v.options.ShowsHosts,
-		Holds:   p.holds(),
+		Holds: p.holds(), Shell: v.options.Shell,
 		Written: p.written(), Change: p.change(),
 		Reopen: opened[sdk.Compute](p), Unconfigured: launched[sdk.Compute](p), Crash: opened[sdk.Compute](p),
 		Gone: sdk.Artifact{Source: v.options.Missing}, Attested: sdk.Artifact{Source: v.options.Attested},

@@ -31,6 +31,9 @@ type Options struct {
 	Shows json.RawMessage
 	// ShowsHosts is an instance that writes its /etc/hosts to stdout, and keeps running.
 	ShowsHosts json.RawMessage
+	// Shell is an instance that runs its environment variable CONFORMANCE as a script of /bin/sh, in the directory to
+	// which the paths of mounts are relative. The scripts need no other programs than those of BusyBox.
+	Shell json.RawMessage
 
 	Ports  []string // names of the ports that instances listen on
 	Mounts bool     // check mounts too

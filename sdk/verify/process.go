@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/internal/contract"
 	"github.com/instarhq/instar/sdk/launch"
 	"github.com/instarhq/instar/sdk/sdktest"
 )
@@ -59,7 +60,7 @@ func (v *verifier) launch(t sdktest.T, target *target) process {
 	}
 	p, err := launch.Start(t.Context(), launch.Options{
 		Path: v.path, Dir: dir, SocketDir: v.sockets, Log: filepath.Join(target.dir, "log"),
-		Env:     launch.Environment(hclog.Debug),
+		Env:     append(launch.Environment(hclog.Debug), contract.DriverVariable+"=set"),
 		Timeout: v.options.StartTimeout,
 	})
 	if err != nil {

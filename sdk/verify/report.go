@@ -21,6 +21,7 @@ type Report struct {
 	Took    time.Duration    `json:"took"`
 	Results []sdktest.Result `json:"results"`
 	Left    []Left           `json:"left,omitempty"` // processes that the driver has not ended
+	Gaps    []Gap            `json:"gaps,omitempty"` // what was not checked
 }
 
 // OK reports whether nothing failed.
@@ -64,6 +65,9 @@ func (r *Report) Table(w io.Writer) error {
 		fmt.Fprintf(&out, "%s\n", left)
 	}
 	fmt.Fprintf(&out, "\n%s: %s\n", r.Subject(), r.Summary())
+	for _, gap := range r.Gaps {
+		fmt.Fprintf(&out, "  %s\n", gap)
+	}
 	_, err := io.WriteString(w, out.String())
 	return err
 }

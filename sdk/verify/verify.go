@@ -87,7 +87,7 @@ func (v *verifier) run(ctx context.Context) error {
 	}
 	v.report.Driver, v.report.Version, v.report.Kind = d.Name, d.Version, d.Kind
 	for _, c := range v.checks(d) {
-		if v.options.Only != nil && !v.options.Only.MatchString(c.Name) {
+		if !v.isSelected(c.Name) {
 			continue
 		}
 		if err := ctx.Err(); err != nil {
@@ -98,6 +98,7 @@ func (v *verifier) run(ctx context.Context) error {
 			return fmt.Errorf("after %s: %w", c.Name, err)
 		}
 	}
+	v.report.Gaps = v.findGaps(d)
 	return ctx.Err()
 }
 

@@ -213,7 +213,7 @@ func TestWhatIsWrongIsNamed(t *testing.T) {
 	}
 	failed := map[string]string{}
 	for _, result := range r.Results {
-		wantReason(t, result, "; give -", "capability", "is sensitive", "the scope cluster")
+		wantReason(t, result, "; give -", "capability", "is sensitive", "the scope cluster", "not a path")
 		if result.Status == sdktest.Failed {
 			failed[result.Name] = result.Detail
 		}

@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/moby/moby/client"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/sdktest"
+	"github.com/instarhq/instar/sdk/sdktest/mutant"
 )
 
 func TestConformance(t *testing.T) {
@@ -52,6 +55,9 @@ func conforms(t *testing.T, e *dockertest.Engine, without []string, wrap func(sd
 	t.Helper()
 	checks := sdktest.ComputeChecks(func(t sdktest.T) sdktest.ComputeFixture {
 		f := fixture(t, e, wrap)
+		if strings.HasSuffix(t.Name(), "versions/listed") {
+			t.Skipf("not run: it would ask Docker Hub; the test of evidence runs it with a registry of its own")
+		}
 		f.Rounds = 1
 		return f
 	})
@@ -143,6 +149,7 @@ func fixture(
 		ShowsHosts: json.RawMessage(`{"command": ["sh", "-c", "cat /etc/hosts; trap 'exit 0' TERM; sleep 3600 & wait"]}`),
 		Shows: json.RawMessage(`{"command": ["sh", "-c",
 			"printf '%s\\n' \"$CONFORMANCE\"; if test -e /conformance/data.txt; then cat /conformance/data.txt; fi; unset CONFORMANCE; trap 'exit 0' TERM; sleep 3600 & wait"]}`),
+		Shell: json.RawMessage(`{"command": ["/bin/sh", "-c", "eval \"$CONFORMANCE\""]}`),
 		Ports: []sdk.Port{{Name: "http"}, {Name: "admin-api"}},
 	}
 }
@@ -181,4 +188,18 @@ func containersOf(t sdktest.T, e *dockertest.Engine, cluster string) []string {
 		names = append(names, c.Names[0])
 	}
 	return names
+}
+
+func TestTheSuiteSeesEachField(t *testing.T) {
+	soak.Only(t)
+	needEngine(t)
+	mutant.Prove(t, "docker", func(fault *mutant.Fault) []sdktest.Check {
+		return sdktest.ComputeChecks(func(t sdktest.T) sdktest.ComputeFixture {
+			f := fixture(t, quiet, func(t sdktest.T, d *docker.Driver) sdk.Compute {
+				return mutant.Serve[sdk.Compute](t, fault, d)
+			})
+			fault.Hurry(&f.Harness, 5*time.Second)
+			return f
+		})
+	})
 }

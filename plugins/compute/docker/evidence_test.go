@@ -105,9 +105,12 @@ func TestEvidence(t *testing.T) {
 			for _, check := range sdktest.ComputeChecks(func(t sdktest.T) sdktest.ComputeFixture {
 				f := fixture(t, engine, func(_ sdktest.T, d *docker.Driver) sdk.Compute { return d })
 				f.Attested = sdk.Artifact{Source: full}
+				if strings.Contains(t.Name(), "versions/") {
+					f.Artifact = f.Attested
+				}
 				return f
 			}) {
-				if strings.HasPrefix(check.Name, "evidence/") {
+				if strings.HasPrefix(check.Name, "evidence/") || check.Name == "versions/listed" {
 					t.Run(check.Name, func(t *testing.T) { check.Run(t) })
 				}
 			}

@@ -10,11 +10,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/compute/process"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/sdktest"
+	"github.com/instarhq/instar/sdk/sdktest/mutant"
 )
 
 func TestConformance(t *testing.T) {
@@ -96,6 +99,7 @@ func fixture(t sdktest.T, wrap func(sdktest.T, *process.Driver) sdk.Compute) sdk
 		Stubborn: json.RawMessage(`{"command": ["/bin/sh", "-c", "trap '' TERM; echo stubborn; while :; do sleep 1; done"]}`),
 		Shows: json.RawMessage(`{"command": ["/bin/sh", "-c",
 			"printf '%s\\n' \"$CONFORMANCE\"; if test -e conformance/data.txt; then cat conformance/data.txt; fi; unset CONFORMANCE; exec sleep 3600"]}`),
+		Shell: json.RawMessage(`{"command": ["/bin/sh", "-c", "eval \"$CONFORMANCE\""]}`),
 		Ports: []sdk.Port{{Name: "http"}, {Name: "admin-api"}},
 	}
 }
@@ -135,4 +139,18 @@ func processesOf(t sdktest.T, dir string) []string {
 		}
 	}
 	return slices.Collect(maps.Keys(ids))
+}
+
+func TestTheSuiteSeesEachField(t *testing.T) {
+	soak.Only(t)
+	need.Root(t)
+	mutant.Prove(t, "process", func(fault *mutant.Fault) []sdktest.Check {
+		return sdktest.ComputeChecks(func(t sdktest.T) sdktest.ComputeFixture {
+			f := fixture(t, func(t sdktest.T, d *process.Driver) sdk.Compute {
+				return mutant.Serve[sdk.Compute](t, fault, d)
+			})
+			fault.Hurry(&f.Harness, 3*time.Second)
+			return f
+		})
+	})
 }

@@ -20,7 +20,8 @@ var needLinux = []string{
 	"logs/callback-error",
 	"env/unchanged", "mount/unchanged", "volume/given", "secrets/given", "command/replaces", "limits/env",
 	"mount/stays-inside", "secrets/not-kept", "destroy/leaves-no-data", "content/read", "health/command",
-	"secrets/instance",
+	"secrets/instance", "env/standard", "exit/status", "mount/mode", "volume/writable", "volume/read-only",
+	"usage/units", "resources/memory",
 }
 
 func TestConformance(t *testing.T) {
@@ -87,6 +88,7 @@ func newFixture(t sdktest.T) sdktest.ComputeFixture {
 		f.Config, f.Exits = script("exec sleep 3600"), script("exit 3")
 		f.Talks = script("for n in 1 2 3 4 5; do echo out $n; done; echo err 1 >/dev/stderr; exec sleep 3600")
 		f.Stubborn = script("trap '' TERM; echo stubborn; sleep 3600")
+		f.Shell = script(`cd /; eval "$CONFORMANCE"`)
 		f.Shows = script(`printf '%s\n' "$CONFORMANCE"; cat /conformance/data.txt; exec sleep 3600`)
 	}
 	return f

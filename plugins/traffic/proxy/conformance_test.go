@@ -7,9 +7,11 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/traffic/proxy"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/sdktest"
+	"github.com/instarhq/instar/sdk/sdktest/mutant"
 )
 
 // newDriver makes a driver for a state directory; it is closed after the test.
@@ -67,6 +69,17 @@ func TestConformance(t *testing.T) {
 	t.Run("over gRPC", func(t *testing.T) {
 		sdktest.Traffic(t, func(t sdktest.T) sdktest.TrafficFixture {
 			return fixture(t, sdktest.ServeTraffic)
+		})
+	})
+}
+
+func TestTheSuiteSeesEachField(t *testing.T) {
+	soak.Only(t)
+	mutant.Prove(t, "proxy", func(fault *mutant.Fault) []sdktest.Check {
+		return sdktest.TrafficChecks(func(t sdktest.T) sdktest.TrafficFixture {
+			f := fixture(t, func(t sdktest.T, d sdk.Traffic) sdk.Traffic { return mutant.Serve(t, fault, d) })
+			fault.Hurry(&f.Harness, 2*time.Second)
+			return f
 		})
 	})
 }

@@ -101,7 +101,11 @@ func (u commands) printVerification(report *verify.Report) error {
 	if !report.OK() {
 		verdict = u.Style.Bad("NOT VERIFIED")
 	}
-	_, err := fmt.Fprintf(u.Out, "%s %s: %s\n", verdict, table.Clean(report.Subject()), report.Summary())
+	lines := []string{fmt.Sprintf("%s %s: %s", verdict, table.Clean(report.Subject()), report.Summary())}
+	for _, gap := range report.Gaps {
+		lines = append(lines, "  "+u.Style.Warn(table.Clean(gap.String())))
+	}
+	_, err := fmt.Fprintln(u.Out, strings.Join(lines, "\n"))
 	return err
 }
 
@@ -150,6 +154,8 @@ func verifyFlags() []cli.Flag {
 		jsonFlag("fails", "compute: an instance whose program does not exist"),
 		jsonFlag("stubborn",
 			`compute: an instance that ignores the signal to stop, and writes "stubborn" to stdout when it is ready`),
+		jsonFlag("shell", "compute: an instance that runs its variable CONFORMANCE as a script of /bin/sh, in the "+
+			"directory of its mounts"),
 		jsonFlag("shows-hosts", "compute: an instance that writes its /etc/hosts to stdout, and keeps running"),
 		jsonFlag("shows", "compute: an instance that writes its variable CONFORMANCE to stdout, then the mounted "+
 			"file conformance/data.txt if it is there, and runs on"),
@@ -267,7 +273,7 @@ func verifyOptions(c *cli.Context) (verify.Options, error) {
 	}
 	for name, into := range map[string]*json.RawMessage{
 		"target": &o.Target, "workload": &o.Workload, "exits": &o.Exits, "talks": &o.Talks, "fails": &o.Fails,
-		"stubborn": &o.Stubborn, "shows": &o.Shows, "shows-hosts": &o.ShowsHosts,
+		"stubborn": &o.Stubborn, "shows": &o.Shows, "shows-hosts": &o.ShowsHosts, "shell": &o.Shell,
 	} {
 		var err error
 		*into, err = configuration(name, c.String(name))

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -54,6 +55,7 @@ func TestGeneratedModules(t *testing.T) {
 			// Without CI in the environment, the script skips missing linters; `make lint` runs them.
 			run(t, dir, "env", "-u", "CI", "./ci.sh")
 			checkReport(t, filepath.Join(dir, "build", "conformance.xml"))
+			checkNothingLeftOut(t, read(t, filepath.Join(dir, "build", "conformance.xml")))
 			out := run(t, dir, "env", "PATH="+bin+":"+os.Getenv("PATH"), "bash", "-euc", tryIt(t, dir))
 			if !strings.Contains(out, "VERIFIED "+string(o.Kind)+` driver "acme" 0.1.0: `) ||
 				!strings.Contains(out, " 0 failed,") {
@@ -74,6 +76,16 @@ func checkReport(t *testing.T, path string) {
 	if err := xml.Unmarshal([]byte(read(t, path)), &suite); err != nil || suite.Failures != 0 || suite.Tests < 15 ||
 		len(suite.Cases) != suite.Tests {
 		t.Errorf("%s: %+v, %v", path, suite, err)
+	}
+}
+
+// checkNothingLeftOut allows only the flags for a backend that runs by itself, which no generated driver has.
+func checkNothingLeftOut(t *testing.T, report string) {
+	t.Helper()
+	for _, flag := range regexp.MustCompile(`give -[a-z-]+`).FindAllString(report, -1) {
+		if !strings.HasPrefix(flag, "give -backend-") && flag != "give -foreign" {
+			t.Errorf("the test of the module skips a check: %s", flag)
+		}
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -19,7 +20,7 @@ func TestComputeTemplateIsTheExample(t *testing.T) {
 	placeholders := strings.NewReplacer("instar-compute-program", "[[.Binary]]", `Name: "program"`, `Name: "[[.Name]]"`)
 	want := map[string]string{}
 	err := filepath.WalkDir(example, func(path string, e fs.DirEntry, err error) error {
-		if err != nil || e.IsDir() || filepath.Ext(path) != ".go" {
+		if err != nil || e.IsDir() || !slices.Contains([]string{".go", ".json"}, filepath.Ext(path)) {
 			return err
 		}
 		name, err := filepath.Rel(example, path)
