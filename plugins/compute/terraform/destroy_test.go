@@ -163,7 +163,7 @@ func TestI16ResourcesOutsideTheStateAreNamed(t *testing.T) {
 				delete(backend["backend"].(map[string]string), "use_lockfile") // an operator has to remove such a lock
 			}
 			d := open(t, t.TempDir(), backend)
-			s := spec(t, d, "pair", "w-1")
+			s := spec(t, d, "chain", "w-1")
 			s.Config = json.RawMessage(`{"inputs": {"command": "` + c.command + `"}}`)
 			if i, err := d.Create(t.Context(), s); err != nil || i.State != sdk.StateExited {
 				t.Fatalf("%+v, %v", i, err)
@@ -187,4 +187,19 @@ func TestI16ResourcesOutsideTheStateAreNamed(t *testing.T) {
 			must(t, d.Destroy(t.Context(), s.ID, 0))
 		})
 	}
+}
+
+func TestAnInterruptIsNoKill(t *testing.T) {
+	soak.Slow(t)
+	t.Parallel()
+	d, file := open(t, t.TempDir(), nil), t.TempDir()+"/started"
+	s := spec(t, d, "chain", "w-1")
+	s.Config = json.RawMessage(`{"inputs": {"command": "echo yes > ` + file + `; exec sleep 600"}}`)
+
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	go func() { _, _ = d.Create(ctx, s) }() // it is cancelled
+	waittest.Until(t, "the second resource", func() bool { return content(file) == "yes\n" })
+	cancel()
+	must(t, d.Destroy(t.Context(), s.ID, 0))
 }

@@ -151,9 +151,10 @@ func (j *job) apply(ctx context.Context, log io.Writer) result {
 	if err := j.began(); err != nil {
 		return result{Error: err.Error(), Nothing: true}
 	}
+	out.hasStarted = false // the record is no resource of the module
 	if err := tf.ApplyJSON(ctx, out, tfexec.DirOrPlan(planFile)); err != nil {
-		// Terraform reports its errors after it has stored the state.
-		r := result{Error: out.explain(err), Killed: len(out.errors) == 0, At: time.Now().UTC()}
+		// Terraform reports errors, also that of an interrupt, after it has stored the state.
+		r := result{Error: out.explain(err), Killed: out.hasStarted && len(out.errors) == 0, At: time.Now().UTC()}
 		if !r.Killed && !j.hasUnsavedState() {
 			_ = j.endRemote(ctx, tf, out, r) // otherwise another node takes the failure for a kill
 		}

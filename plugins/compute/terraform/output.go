@@ -77,6 +77,8 @@ type output struct {
 	errors  []*diagnostic
 	drifted []*change
 	planned []string // addresses
+
+	hasStarted bool // terraform has begun to change a resource
 }
 
 // Write implements io.Writer.
@@ -101,6 +103,7 @@ func (o *output) line(line []byte) {
 	if m.Diagnostic != nil && m.Diagnostic.Severity == "error" {
 		o.errors = append(o.errors, m.Diagnostic)
 	}
+	o.hasStarted = o.hasStarted || m.Type == "apply_start"
 	if m.Type == "resource_drift" && m.Change != nil {
 		o.drifted = append(o.drifted, m.Change)
 	}

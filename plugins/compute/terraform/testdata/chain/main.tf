@@ -1,4 +1,4 @@
-# Creates one resource. While it creates the second one, it runs a command.
+# Creates three resources in turn. While it creates the second one, it runs a command.
 
 variable "command" { type = string }
 
@@ -10,4 +10,8 @@ resource "terraform_data" "second" {
   provisioner "local-exec" {
     command = var.command
   }
+}
+
+resource "terraform_data" "third" {
+  input = terraform_data.second.id
 }
