@@ -26,7 +26,8 @@ import (
 const pendingFor = 30 * time.Millisecond
 
 // hostTools are the only programs of this host in the PATH of a machine.
-var hostTools = strings.Fields("sh cat cut head id getent ln rm mkdir chmod chown base64 sleep curl setpriv python3")
+var hostTools = strings.Fields(
+	"sh cat cut head id getent ln rm mkdir chmod chown base64 sleep curl setpriv python3 stat uname seq")
 
 // fakeTools replace the programs that would act on this host. A device is a file with the path of a directory.
 var fakeTools = map[string]string{
