@@ -305,6 +305,7 @@ func TestRolesOverTheWire(t *testing.T) {
 		allowed            string // the first letters of the roles
 	}{
 		"look":                        {"GET", "/v1/status", "", "aodAv"},
+		"read former values":          {"GET", "/v1/audit/changes?seq=1", "", "aoA"},
 		"read the audit log":          {"GET", "/v1/audit/records", "", "aoA"},
 		"export it":                   {"GET", "/v1/audit/export", "", "aoA"},
 		"see the tokens":              {"GET", "/v1/tokens", "", "aA"},

@@ -35,6 +35,22 @@ func (s *stage) testAuditSearch(t *testing.T) {
 	p.see("No record matches")
 }
 
+func (s *stage) testFormerValues(t *testing.T) {
+	s.instar(t, "token", "create", "leaver", "-role", "viewer")
+	s.instar(t, "token", "revoke", "leaver")
+	place := t.TempDir()
+	for _, keep := range []string{"1400", "2"} {
+		s.instar(t, "snapshot", "schedule", "set", "cut", "-every", "24h", "-to", place, "-keep", keep)
+	}
+	s.instar(t, "snapshot", "schedule", "delete", "cut")
+
+	p := s.openView(t, "audit")
+	p.see("token leaver is deleted", "1400 → 2")
+	p.eval(`[...document.querySelectorAll('tr')].find((row) => row.textContent.includes('1400 →'))
+		.querySelector('a').click()`)
+	p.see("Before and after", "cut changes", "1400")
+}
+
 func (s *stage) testProof(t *testing.T) {
 	p := s.openView(t, "audit")
 	file := p.download("Download checkpoint", "checkpoint-*.txt")

@@ -62,6 +62,7 @@ func TestConsole(t *testing.T) {
 	t.Run("viewer", s.testViewer)
 	t.Run("keyboard", s.testKeyboard)
 	t.Run("audit search", s.testAuditSearch)
+	t.Run("former values", s.testFormerValues)
 	t.Run("proof", s.testProof)
 	t.Run("forged record", s.testForgedRecord)
 	t.Run("reverse proxy", s.testReverseProxy)

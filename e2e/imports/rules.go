@@ -138,6 +138,8 @@ var outerRules = []Rule{
 			"core/decide/calendar", "core/decide/crontab", "core/internal/filters",
 			// An image is built for the nodes that meet its constraints, and a forwarded port has two alike ends.
 			"core/decide/place", "core/platform/tunnel",
+			// It derives the changes of a record itself, because older daemons do not.
+			"core/platform/recorddiff",
 			// Snapshots are inspected and verified offline, like exports of the log.
 			"core/platform/snapshotfile",
 			// A lost cluster has no API that could read its backup.

@@ -87,6 +87,11 @@ func (f *Feature) Routes() []route.Route {
 			Roles:   route.LogReaders, Scope: route.WholeCluster,
 		}, f.showRecord),
 		route.JSON(route.Operation{
+			ID: "list-record-changes", Path: "GET /v1/audit/changes",
+			Summary: "What some records have changed, from which value to which",
+			Roles:   route.LogReaders, Scope: route.WholeCluster,
+		}, f.listChanges),
+		route.JSON(route.Operation{
 			ID: "prove-record", Path: "GET /v1/audit/records/{seq}/proof",
 			Summary: "Proof that a record is in the log",
 			Roles:   route.LogReaders, Scope: route.WholeCluster,

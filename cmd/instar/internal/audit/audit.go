@@ -14,6 +14,7 @@ import (
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/core/platform/recorddiff"
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
@@ -90,7 +91,7 @@ func (u commands) auditList(c *cli.Context, api *client.Client) error {
 		Principal: c.String("principal"), Verb: c.String("verb"), Object: c.String("object"), Since: since, Until: until,
 	}
 	if c.Bool("people") {
-		filter.Without = strings.Join(ownPrincipals, ",")
+		filter.Without = strings.Join(recorddiff.OwnPrincipals, ",")
 	}
 	records, err := u.records(c, api, filter, c.Int("n"))
 	if err != nil {
@@ -100,7 +101,7 @@ func (u commands) auditList(c *cli.Context, api *client.Client) error {
 		if len(records) == 0 && filter.Principal+filter.Verb+filter.Object != "" {
 			u.SayErr("no record matches; filters take whole names, for example -principal token:ci -object service/shop\n")
 		}
-		return u.printRecords(history{c.Context, api}, records)
+		return u.printRecords(c.Context, historyOf(api), records)
 	})
 }
 

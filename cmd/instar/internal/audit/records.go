@@ -1,10 +1,9 @@
 package audit
 
 import (
+	"context"
 	"fmt"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -13,46 +12,29 @@ import (
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/core/platform/recorddiff"
 )
 
-// ownPrincipals are the beginnings of the principals under which instar records its own work.
-var ownPrincipals = []string{"controller", "autoscaler", "patcher", "agent:"}
-
-func isOwnWork(r *core.Record) bool {
-	isOwn := func(prefix string) bool { return strings.HasPrefix(r.Txn.Meta.Principal, prefix) }
-	return slices.ContainsFunc(ownPrincipals, isOwn)
+// historyOf reads former values with requests that older daemons answer, too.
+func historyOf(api *client.Client) recorddiff.History {
+	return recorddiff.History{
+		Object: api.StoredObject,
+		Record: func(ctx context.Context, seq uint64) (core.Record, error) {
+			r, err := api.Record(ctx, seq)
+			return r.Record, err
+		},
+	}
 }
 
-func (u commands) printRecords(h history, records []core.Record) error {
+func (u commands) printRecords(ctx context.Context, h recorddiff.History, records []core.Record) error {
 	t := table.New("SEQ", "TIME", "WHO", "VERB", "WHAT", "WHY")
 	for i := range records {
 		r := &records[i]
 		m := &r.Txn.Meta
 		t.Row(strconv.FormatUint(r.Seq, 10), m.When().Local().Format(time.DateTime), table.Clean(m.Principal),
-			table.Clean(m.Verb), h.summarize(r), table.Abbreviate(m.Reason))
+			table.Clean(m.Verb), table.ShortDigests(h.Summarize(ctx, r, ui.DescribeChange)), table.Abbreviate(m.Reason))
 	}
 	return t.Write(u.Out, u.Style)
-}
-
-// summarize says in a line what a record changes. For instar's own work it only names an object: that needs no request.
-func (h history) summarize(r *core.Record) string {
-	const mostCompared = 3
-	ops := mainOps(r)
-	if len(ops) == 0 {
-		return ""
-	}
-
-	text := nameOf(&ops[0], nil, attributesOf(ops[0].Value))
-	for i := 0; i < min(len(ops), mostCompared) && !isOwnWork(r); i++ {
-		if c := h.changeOf(r.Seq, &ops[i]); c.action != changed || len(c.diff) > 0 {
-			text = c.summary()
-			break
-		}
-	}
-	if len(ops) > 1 {
-		text += fmt.Sprintf(" (+%d)", len(ops)-1)
-	}
-	return text
 }
 
 func (u commands) auditShow(c *cli.Context, api *client.Client, text string) error {
@@ -67,7 +49,7 @@ func (u commands) auditShow(c *cli.Context, api *client.Client, text string) err
 
 	return u.Show(c, r, func() error {
 		u.printMeta(&r.Record)
-		u.printChanges(history{c.Context, api}, &r.Record)
+		u.printChanges(historyOf(api).Changes(c.Context, &r.Record))
 		return u.printWrites(&r.Record)
 	})
 }
@@ -78,7 +60,7 @@ func (u commands) printMeta(r *core.Record) {
 	u.Say("  who   %s\n  what  %s\n", table.Clean(m.Principal), table.Clean(m.Verb))
 	if m.Reason != "" {
 		u.Say("  why   %s\n", table.Clean(m.Reason))
-	} else if !isOwnWork(r) {
+	} else if !recorddiff.IsOwnWork(r) {
 		u.Say("  why   no reason was given\n")
 	}
 	if !m.Clock.IsZero() {
@@ -86,19 +68,13 @@ func (u commands) printMeta(r *core.Record) {
 	}
 }
 
-func (u commands) printChanges(h history, r *core.Record) {
+func (u commands) printChanges(changes []recorddiff.ObjectChange) {
 	u.Say("\n")
-	for _, o := range mainOps(r) {
-		c := h.changeOf(r.Seq, &o)
-		if c.action == changed && len(c.diff) == 0 {
-			continue
-		}
-
-		declared, err := h.declaredChanges(r.Seq, &o, &c)
-		u.Say("%s %s\n", u.Style.Bold(c.object), c.action)
-		u.PrintDiff(append(c.diff, declared...))
-		if err != nil {
-			u.Say("  %s what else differs is not known: %s\n", u.Style.Warn("!"), table.Clean(err.Error()))
+	for _, c := range changes {
+		u.Say("%s %s\n", u.Style.Bold(table.ShortDigests(c.Object)), c.Action)
+		u.PrintDiff(c.Diff)
+		if c.Unknown != "" {
+			u.Say("  %s what else differs is not known: %s\n", u.Style.Warn("!"), table.Clean(c.Unknown))
 		}
 	}
 }
@@ -108,7 +84,7 @@ func (u commands) printWrites(r *core.Record) error {
 	u.Say("\n%s\n", u.Style.Faint("The record as it is stored, with the leaf "+r.LeafHash.String()))
 	for i := range r.Txn.Ops {
 		switch o := &r.Txn.Ops[i]; {
-		case isCondition(o):
+		case recorddiff.IsCondition(o):
 			u.Say("\n%s %s/%s did not exist\n", u.Style.Faint("while"), o.Kind, table.Clean(o.ID))
 		case o.Delete:
 			u.Say("\n%s %s/%s\n", u.Style.Bad("deletes"), o.Kind, table.Clean(o.ID))

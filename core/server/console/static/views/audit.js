@@ -36,7 +36,8 @@ export function auditView(page) {
     while (found.items.length === 0 && found.next && Date.now() < end && !page.signal.aborted) {
       found = await get('audit/records', { ...query, before: found.next });
     }
-    return found;
+    const summaries = await get('audit/changes', { seq: found.items.map((record) => record.seq).join(), brief: true });
+    return { ...found, items: found.items.map((record, i) => ({ ...record, summary: summaries[i].summary })) };
   }
 
   const pageLink = (label, before) => h('a.button', { href: `#/audit${queryString({ ...page.query, before })}` }, label);
@@ -79,10 +80,6 @@ function searchForm(page) {
 }
 
 function recordTable(rows, next) {
-  function written({ txn: { ops } }) {
-    const { kind, id } = ops.find((op) => op.kind === 'service') ?? ops[0];
-    return [`${kind}/${id}`, ops.length > 1 && muted(` +${ops.length - 1}`)];
-  }
   return table({
     label: 'Records',
     rows,
@@ -93,7 +90,7 @@ function recordTable(rows, next) {
       ['Time', (row) => muted(dateTime(row.txn.meta.clock ?? row.txn.meta.time))],
       ['Who', (row) => row.txn.meta.principal],
       ['What', (row) => code(row.txn.meta.verb)],
-      ['Objects', written],
+      ['Change', (row) => row.summary, 'wide'],
       ['Why', (row) => row.txn.meta.reason, 'wide'],
     ],
   });

@@ -9,7 +9,7 @@ import { proveRecord } from '../model/proof.js';
 import { decodeRecord } from '../model/record.js';
 import { field, form, input, submit, Task } from '../ui/form.js';
 import { recordLink } from '../ui/objects.js';
-import { badge, button, callout, card, code, columns, facts, heading, link, padded, problem } from '../ui/parts.js';
+import { badge, button, callout, card, code, columns, diff, facts, heading, link, padded, problem } from '../ui/parts.js';
 
 /** What the user has brought. It stays for the next record. */
 const trusted = { checkpoint: '', keys: '' };
@@ -24,10 +24,11 @@ export function recordView(page, seq) {
     if (page.data) return page.data;
     const raw = fromBase64((await get(`audit/records/${seq}`)).raw);
     const record = decodeRecord(raw);
-    return { raw, record, writes: record.writes.map(writtenObject) };
+    const [{ changes = [] }] = await get('audit/changes', { seq });
+    return { raw, record, changes, writes: record.writes.map(writtenObject) };
   }
 
-  const render = ({ record, writes }) => [
+  const render = ({ record, changes, writes }) => [
     heading(`Record ${seq}`, {
       parent: link('#/audit', 'Audit log'),
       actions: [h('a.button', { href: `#/time?at=${seq}` }, 'Open in the time machine'), button('Download proof', saving.run)],
@@ -43,10 +44,22 @@ export function recordView(page, seq) {
           Node: record.node,
           'Caused by': record.cause && recordLink(record.cause),
         }))),
+        changes.length > 0 && card('Before and after', padded([
+          changes.map(changedObject),
+          h('p.muted', 'The cluster derives this from earlier records. The proof covers only the objects below.'),
+        ])),
         card('Objects', padded(writes))),
       card('Proof', padded(proofForm(proof)))),
   ];
   return { title: `Record ${seq}`, kinds: [], load, render };
+}
+
+function changedObject({ object, action, diff: values, unknown }) {
+  return [
+    h('p', h('b', object), ` ${action}`),
+    diff(values),
+    unknown && h('p.muted', `What else differs is not known: ${unknown}`),
+  ];
 }
 
 function writtenObject({ kind, id, action, value }) {

@@ -1,4 +1,7 @@
-package audit
+// Package recorddiff says what a record of the audit log has changed, for the client and the console alike.
+//
+// A record has only the new value of each object. What has changed follows from the record that wrote the former one.
+package recorddiff
 
 import (
 	"cmp"
@@ -9,14 +12,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/instarhq/instar/cmd/instar/internal/ui"
-	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/spec"
 )
-
-// A record has only the new value of each object. What has changed follows from the record that wrote the former one.
 
 // consequences are the kinds that instar writes because another object changes. They are named only if a record has no
 // others.
@@ -31,12 +29,15 @@ var bookkeeping = []string{
 	"keep_until", "backoff", "unplaced", "unmet", "evicted", "secret", "sealed", "data",
 }
 
-// change is what a record has done to one object.
-type change struct {
-	object string // "token leaver"
-	action string // "is deleted"
-	diff   []core.Diff
+// ObjectChange is what a record has done to one object.
+type ObjectChange struct {
+	Object  string      `json:"object" doc:"Its kind and name, such as: token leaver"`
+	Action  string      `json:"action" doc:"For people, such as: is deleted"`
+	Diff    []core.Diff `json:"diff,omitempty"`
+	Unknown string      `json:"unknown,omitempty" doc:"Why further differences could not be read"`
 }
+
+func (c *ObjectChange) isEmpty() bool { return c.Action == changed && len(c.Diff) == 0 }
 
 // The actions.
 const (
@@ -47,22 +48,22 @@ const (
 )
 
 // summary is a change in one line, with its first difference.
-func (c *change) summary() string {
-	if len(c.diff) == 0 {
-		return c.object + " " + c.action
+func (c *ObjectChange) summary(describe func(core.Diff) string) string {
+	if len(c.Diff) == 0 {
+		return c.Object + " " + c.Action
 	}
 
-	first := c.diff[0]
-	path, shared := table.Clean(first.Path), table.Clean(sharedPath(c.diff))
+	first := c.Diff[0]
+	path, shared := first.Path, sharedPath(c.Diff)
 	switch {
 	case first.Old != "" && first.New != "":
-		return fmt.Sprintf("%s: %s %s", c.object, path, ui.DescribeChange(first))
+		return fmt.Sprintf("%s: %s %s", c.Object, path, describe(first))
 	case first.New == "":
-		return fmt.Sprintf("%s: %s is removed", c.object, cmp.Or(shared, path))
+		return fmt.Sprintf("%s: %s is removed", c.Object, cmp.Or(shared, path))
 	case shared != "" && shared != path:
-		return fmt.Sprintf("%s: %s is added", c.object, shared)
+		return fmt.Sprintf("%s: %s is added", c.Object, shared)
 	}
-	return fmt.Sprintf("%s: %s is set to %s", c.object, path, ui.DescribeChange(first))
+	return fmt.Sprintf("%s: %s is set to %s", c.Object, path, describe(first))
 }
 
 // sharedPath returns the path below which all differences are, if all come or all go.
@@ -79,18 +80,12 @@ func sharedPath(diff []core.Diff) string {
 	return shared
 }
 
-// history reads former values of objects.
-type history struct {
-	ctx context.Context //nolint:containedctx // it lives for one command
-	api *client.Client
-}
-
-// isCondition reports whether an operation writes nothing, but requires that the object did not exist.
-func isCondition(o *core.Op) bool { return o.Delete && o.IfSeq == 0 }
+// IsCondition reports whether an operation writes nothing, but requires that the object did not exist.
+func IsCondition(o *core.Op) bool { return o.Delete && o.IfSeq == 0 }
 
 // mainOps returns the writes of a record that say what it is about.
 func mainOps(r *core.Record) []core.Op {
-	all := slices.DeleteFunc(slices.Clone(r.Txn.Ops), func(o core.Op) bool { return isCondition(&o) })
+	all := slices.DeleteFunc(slices.Clone(r.Txn.Ops), func(o core.Op) bool { return IsCondition(&o) })
 	main := slices.DeleteFunc(slices.Clone(all), func(o core.Op) bool { return slices.Contains(consequences, o.Kind) })
 	if len(main) == 0 {
 		return all
@@ -99,37 +94,37 @@ func mainOps(r *core.Record) []core.Op {
 }
 
 // changeOf compares a write with the former value of its object.
-func (h history) changeOf(seq uint64, o *core.Op) change {
-	before, err := h.valueBefore(seq, o)
+func (h History) changeOf(ctx context.Context, seq uint64, o *core.Op) ObjectChange {
+	before, err := h.valueBefore(ctx, seq, o)
 	was, is := attributesOf(before), attributesOf(o.Value)
-	c := change{object: nameOf(o, was, is), action: changed}
+	c := ObjectChange{Object: nameOf(o, was, is), Action: changed}
 	switch {
 	case o.Delete:
-		c.action = deleted
+		c.Action = deleted
 	case err != nil:
-		c.action = written
+		c.Action = written
 	case before == nil:
-		c.action = created
+		c.Action = created
 	case o.Kind != core.KindSecretValue:
-		c.diff = compare(was, is)
+		c.Diff = compare(was, is)
 	}
 
 	if o.Kind == core.KindService && is["deleting"] != was["deleting"] && !o.Delete {
-		c.action, c.diff = deleted, nil
+		c.Action, c.Diff = deleted, nil
 	}
 	return c
 }
 
 // valueBefore returns the value that a write has replaced; nil: there was none.
-func (h history) valueBefore(seq uint64, o *core.Op) ([]byte, error) {
+func (h History) valueBefore(ctx context.Context, seq uint64, o *core.Op) ([]byte, error) {
 	if o.IfSeq == 0 || seq == 1 {
 		return nil, nil
 	}
 	if o.IfSeq == core.AnySeq {
-		return h.api.StoredObject(h.ctx, o.Kind, o.ID, seq-1)
+		return h.Object(ctx, o.Kind, o.ID, seq-1)
 	}
 
-	former, err := h.api.Record(h.ctx, o.IfSeq)
+	former, err := h.Record(ctx, o.IfSeq)
 	if err != nil {
 		return nil, err
 	}
@@ -142,18 +137,18 @@ func (h history) valueBefore(seq uint64, o *core.Op) ([]byte, error) {
 }
 
 // declaredChanges returns in what the revision that a write gives a service differs from the former one.
-func (h history) declaredChanges(seq uint64, o *core.Op, c *change) ([]core.Diff, error) {
-	i := slices.IndexFunc(c.diff, func(d core.Diff) bool { return d.Path == "revision" })
+func (h History) declaredChanges(ctx context.Context, seq uint64, o *core.Op, c *ObjectChange) ([]core.Diff, error) {
+	i := slices.IndexFunc(c.Diff, func(d core.Diff) bool { return d.Path == "revision" })
 	if o.Kind != core.KindService || i < 0 {
 		return nil, nil
 	}
 
 	var revisions [2]core.Revision
-	for n, number := range []string{c.diff[i].Old, c.diff[i].New} {
+	for n, number := range []string{c.Diff[i].Old, c.Diff[i].New} {
 		if cmp.Or(number, "0") == "0" {
 			return nil, nil
 		}
-		value, err := h.api.StoredObject(h.ctx, core.KindRevision, o.ID+"/"+number, seq)
+		value, err := h.Object(ctx, core.KindRevision, o.ID+"/"+number, seq)
 		if err == nil {
 			err = json.Unmarshal(value, &revisions[n])
 		}
@@ -173,7 +168,7 @@ func nameOf(o *core.Op, was, is map[string]string) string {
 	if strings.HasSuffix(kind, " "+name) { // there is only one
 		return kind
 	}
-	return kind + " " + table.Abbreviate(name)
+	return kind + " " + name
 }
 
 // attributesOf returns the values of an object by path. Items of a list that have a name stand under that.
