@@ -96,12 +96,14 @@ type reader struct {
 	*harness.Cluster
 	dir   string
 	pages map[string]string
+	// instar runs the client, in a pipe or on a terminal.
+	instar func(args ...string) (int, string)
 }
 
 // run runs a command line, in which shop.hcl is that of the test.
 func (r *reader) run(code int, line string) string {
 	r.Helper()
-	got, out := r.Instar(strings.Fields(strings.Replace(line, "shop.hcl", r.dir+"/shop.hcl", 1))...)
+	got, out := r.instar(strings.Fields(strings.Replace(line, "shop.hcl", r.dir+"/shop.hcl", 1))...)
 	r.Logf("instar %s\n%s", line, out)
 	if got != code {
 		r.Fatalf("exit code %d, want %d", got, code)
@@ -131,7 +133,7 @@ func normalize(out string) string {
 // typeHint runs the command that some output has after a text.
 func (r *reader) typeHint(out, after string) string {
 	r.Helper()
-	hint := regexp.MustCompile(regexp.QuoteMeta(after) + "`?instar ([^`\n]+)").FindStringSubmatch(out)
+	hint := regexp.MustCompile(strings.ReplaceAll(after, " ", `\s+`) + "`?instar ([^`\n]+)").FindStringSubmatch(out)
 	if hint == nil {
 		r.Fatalf("no command after %q in:\n%s", after, out)
 	}
@@ -152,6 +154,19 @@ func (r *reader) buildShop(openssl string) {
 func TestOutput(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
+	r := newReader(t)
+	r.release()
+	r.patch()
+	r.restore()
+	r.scale()
+	r.audit()
+
+	for page, text := range r.pages {
+		golden.File(t, goldenFile(page), text)
+	}
+}
+
+func newReader(t *testing.T) *reader {
 	need.Program(t, "/usr/bin/python3")
 	bin := t.TempDir()
 	harness.FailOn(t, node.Link(bin, harness.Built.Bin))
@@ -164,18 +179,14 @@ func TestOutput(t *testing.T) {
 	address, err := node.FreeAddress()
 	harness.FailOn(t, err)
 	r.ApplyDeclarations(fmt.Sprintf(outputOthers, address))
+	r.instar = r.Instar
+	return r
+}
 
-	r.release()
-	r.patch()
-	r.restore()
+func (r *reader) scale() {
 	r.AwaitOutput("requests/s ÷", "scale", "explain", "api")
 	r.read("scale-explain", 0, "scale explain api")
 	r.read("scale-explain", 1, "scale explain shop")
-	r.audit()
-
-	for page, text := range r.pages {
-		golden.File(t, goldenFile(page), text)
-	}
 }
 
 func (r *reader) release() {
@@ -202,7 +213,7 @@ func (r *reader) release() {
 }
 
 func (r *reader) patch() {
-	r.Must("advisories", "import", r.write("advisories.json", `{"id": "CVE-2026-1", "package": "openssl", `+
+	r.Must("advisories", "import", r.write("osv.json", `{"id": "CVE-2026-1", "package": "openssl", `+
 		`"fixed": ["3.0.2"], "severity": "critical", "modified": "2026-01-02T00:00:00Z"}`))
 	r.read("patch-run", 1, "patch run CVE-2026-1 -yes")
 	r.read("vulnerabilities", 0, "vulnerabilities -service shop")
@@ -229,7 +240,9 @@ func (r *reader) restore() {
 		r.Errorf("a backup has a note on a program of the system:\n%s", out)
 	}
 
-	r.read("backup-restore", 0, "backup restore db -yes")
+	if out := r.read("backup-restore", 0, "backup restore db -yes"); strings.Count(out, "instar volume restore") != 1 {
+		r.Errorf("a restore must name its undo once:\n%s", out)
+	}
 	r.read("backup-restore", 1, "backup restore shop -yes")
 }
 
@@ -241,7 +254,7 @@ func (r *reader) audit() {
 	r.run(0, "backup schedule remove nightly")
 	r.read("audit-list", 0, "audit list -people -n 5")
 
-	all := r.run(0, "audit list -people")
+	all := r.Must("audit", "list", "-people")
 	for _, reason := range []string{"spring", "cost"} {
 		seq := regexp.MustCompile(`(?m)^(\d+) .*` + reason + `$`).FindStringSubmatch(all)
 		if seq == nil {

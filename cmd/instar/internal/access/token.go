@@ -109,7 +109,7 @@ func (u commands) apiTokenCreate(c *cli.Context, api *client.Client, name string
 			u.Say("%s\n", made.Text)
 		default:
 			u.Say("%s\n", made.Text)
-			u.SayErr("the token of %s (%s); it is not shown again. Use it with instar login ADDRESS, or in INSTAR_TOKEN\n",
+			u.TellErr("the token of %s (%s); it is not shown again. Use it with `instar login ADDRESS`, or in INSTAR_TOKEN\n",
 				made.Token.Principal, made.Token.Role)
 		}
 		return nil

@@ -109,10 +109,17 @@ func (u commands) backupRestore(c *cli.Context, api *client.Client) error {
 	if err == nil && len(saved) > 0 {
 		err = u.awaitEnsemble(c, api, &job)
 	}
-	if err := u.followJob(c, api, job, err); err != nil {
+	if err == nil {
+		job, err = u.awaitJob(c, api, job.Name)
+	}
+	if err != nil {
+		return err
+	}
+	if err := u.Done(c, job, "%s", table.Clean(job.Result)); err != nil {
 		return err
 	}
 
+	report.Said = job.Result
 	report.Services(services...)
 	for _, t := range plan.Transfers {
 		if t.IsManaged() {

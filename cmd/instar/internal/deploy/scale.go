@@ -65,7 +65,7 @@ func (u commands) scaleList(c *cli.Context, api *client.Client) error {
 			t.Row(v.Service, strconv.Itoa(v.Count), u.scales(v), table.List(follows(&v.Spec)))
 		}
 		if t.Len() == 0 {
-			u.Say("no service scales automatically; a scale block in its declaration enables that\n")
+			u.Tell("no service scales automatically; a scale block in its declaration enables that\n")
 			return nil
 		}
 		return t.Write(u.Out, u.Style)
@@ -121,11 +121,11 @@ func (u commands) scaleExplain(c *cli.Context, api *client.Client, name string) 
 
 func (u commands) printExplanation(e *core.ScalingExplanation) error {
 	d := &e.Decision
-	u.Say("%s   %s   scales %s\n",
+	u.Tell("%s   %s   scales %s\n",
 		u.Style.Bold("service "+e.Scaling.Service), english.Count(e.Scaling.Count, "instance"), u.scales(&e.Scaling))
-	u.Say("%s\n", table.Clean(d.Text))
+	u.Tell("%s\n", table.Clean(d.Text))
 	if d.Start > 0 && e.Scaling.Spec.CanBeEmpty() {
-		u.Say("at zero instances, the first request waits about %s until an instance serves\n",
+		u.Tell("at zero instances, the first request waits about %s until an instance serves\n",
 			d.Start.Std().Round(100*time.Millisecond))
 	}
 	if len(d.Readings) > 0 {
@@ -153,7 +153,7 @@ func (u commands) printExplanation(e *core.ScalingExplanation) error {
 			return err
 		}
 		for _, line := range unknown {
-			u.Say("%s %s\n", u.Style.Bad("!"), line)
+			u.Tell("%s %s\n", u.Style.Bad("!"), line)
 		}
 	}
 	if o := e.Scaling.Override; o != nil {
@@ -164,11 +164,11 @@ func (u commands) printExplanation(e *core.ScalingExplanation) error {
 		if o.Reason != "" {
 			why = ": " + table.Clean(o.Reason)
 		}
-		u.Say("\n%s %s by %s at %s%s; to resume: instar scale resume %s\n",
+		u.Tell("\n%s %s by %s at %s%s; to resume: instar scale resume %s\n",
 			u.Style.Warn("!"), what, table.Clean(o.By), table.Clock(o.Since), why, e.Scaling.Service)
 	}
 	if l := e.Last; l != nil {
-		u.Say("\nlast change %s, %d → %d: %s\n", table.Ago(l.At), l.From, l.To, table.Clean(l.Text))
+		u.Tell("\nlast change %s, %d → %d: %s\n", table.Ago(l.At), l.From, l.To, table.Clean(l.Text))
 	}
 	return nil
 }

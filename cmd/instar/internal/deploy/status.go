@@ -57,14 +57,14 @@ func (u commands) printStatus(s *core.Status) error {
 	if leader == "" {
 		leader = u.Style.Bad("none (no changes are possible)")
 	}
-	u.Say("%s %s   leader %s   instard %s   record %d\n", u.Style.Bold("cluster"), s.Origin, leader, s.Version, s.Seq)
+	u.Tell("%s %s   leader %s   instard %s   record %d\n", u.Style.Bold("cluster"), s.Origin, leader, s.Version, s.Seq)
 	u.PrintRisks(s.Risks)
 	for _, v := range s.Addresses {
-		u.Say("%s %s   %s   held by %s\n", u.Style.Bold("address"), v.Address.Name, v.Address.IP, holders(&v))
+		u.Tell("%s %s   %s   held by %s\n", u.Style.Bold("address"), v.Address.Name, v.Address.IP, holders(&v))
 	}
 	u.printEnsembles(s.Services)
 	for i := range s.Copies {
-		u.Say("%s of %s %s\n", u.Style.Bold("copy"), s.Copies[i].Service, u.copyText(&s.Copies[i]))
+		u.Tell("%s of %s %s\n", u.Style.Bold("copy"), s.Copies[i].Service, u.copyText(&s.Copies[i]))
 	}
 	u.Say("\n")
 	if err := u.serviceTable(s.Services); err != nil {
@@ -86,12 +86,12 @@ func (u commands) printWaiting(items []core.ServiceView) {
 	for i := range items {
 		v := &items[i]
 		if !v.AsOf.IsZero() {
-			u.Say("%s no leader since %s: this is the state at that time, and failed instances are not replaced\n",
+			u.Tell("%s no leader since %s: this is the state at that time, and failed instances are not replaced\n",
 				u.Style.Bad("!"), v.AsOf.Local().Format(time.DateTime))
 			return
 		}
 		if v.Waiting != "" {
-			u.Say("%s service %s waits for %s\n", u.Style.Warn("!"), v.Service.Name, table.Clean(v.Waiting))
+			u.Tell("%s service %s waits for %s\n", u.Style.Warn("!"), v.Service.Name, table.Clean(v.Waiting))
 		}
 	}
 }
@@ -106,12 +106,12 @@ func (u commands) printTroubles(v *core.ServiceView, risks []core.Risk) {
 		return
 	}
 	for _, t := range v.Troubles[:min(5, len(v.Troubles))] {
-		u.Say("%s %s on %s: %s\n", u.Style.Bad("!"), t.Instance, t.Node, table.Clean(t.Message))
+		u.Tell("%s %s on %s: %s\n", u.Style.Bad("!"), t.Instance, t.Node, table.Clean(t.Message))
 	}
 }
 
 func (u commands) printRollout(v *core.RolloutView) {
 	for _, line := range progress.Lines(v, time.Now(), u.Style) {
-		u.Say("%s\n", line)
+		u.Tell("%s\n", line)
 	}
 }

@@ -42,7 +42,7 @@ func Applied(u *ui.UI, c *cli.Context, api *client.Client, a core.Applied, done 
 		u.SayDone("%s (record %d)\n", done, a.Receipt.Seq)
 	case c.Bool("detach"):
 		for _, id := range a.Rollouts {
-			u.Say("rollout %s has started (record %d); follow it with: instar rollout watch %s\n", id, a.Receipt.Seq, id)
+			u.Tell("rollout %s has started (record %d); follow it with: instar rollout watch %s\n", id, a.Receipt.Seq, id)
 		}
 	}
 	if !ui.ForPrograms(c) {
@@ -70,11 +70,11 @@ func Rest(u *ui.UI, c *cli.Context, pieces ...Progress) error {
 func sayUnchanged(u *ui.UI, a *core.Applied) {
 	switch {
 	case a.Note != "":
-		u.Say("nothing to change: %s\n", a.Note)
+		u.Tell("nothing to change: %s\n", a.Note)
 	case len(a.Rollouts) > 0:
-		u.Say("nothing to change: rollout %s is already in progress\n", strings.Join(a.Rollouts, ", "))
+		u.Tell("nothing to change: rollout %s is already in progress\n", strings.Join(a.Rollouts, ", "))
 	default:
-		u.Say("nothing to change\n")
+		u.Tell("nothing to change\n")
 	}
 }
 
@@ -82,7 +82,7 @@ func sayVerdicts(u *ui.UI, a *core.Applied) {
 	u.SayWarnings(a.Warnings)
 	for i := range a.Policies {
 		if v := &a.Policies[i]; v.Level != core.PolicyObserves {
-			u.Say("%s %s\n", u.Style.Warn("!"), table.Clean(v.Sentence()))
+			u.Tell("%s %s\n", u.Style.Warn("!"), table.Clean(v.Sentence()))
 		}
 	}
 }

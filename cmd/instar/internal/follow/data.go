@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -32,6 +33,8 @@ type DataReport struct {
 	followers, planned []core.DataPlace
 
 	InPlace bool // the current data is not kept
+	// Said is what the command has printed as its result. The report does not repeat a command of it.
+	Said string
 }
 
 // NewDataReport returns the report of one command.
@@ -52,7 +55,7 @@ func (r *DataReport) Warn(format string, args ...any) { r.say(r.u.Style.Warn("!"
 
 func (r *DataReport) say(mark, format string, args ...any) {
 	if !ui.ForPrograms(r.c) {
-		r.u.Say("%s %s\n", mark, table.Clean(fmt.Sprintf(format, args...)))
+		r.u.Tell("%s %s\n", mark, table.Clean(fmt.Sprintf(format, args...)))
 	}
 }
 
@@ -101,6 +104,9 @@ func (r *DataReport) Result(service string, from core.DataPlace) {
 	for _, p := range newer {
 		if p.Kind == core.DataBackup && r.isLatestBackupDamaged(service) { // its command would choose another
 			p.Trouble = "that is damaged: `instar backup list`"
+		}
+		if strings.Contains(r.Said+";", p.Command+";") {
+			p.Command = ""
 		}
 		r.Warn("%s %s", newerText(&p), p.Offer())
 	}

@@ -220,11 +220,11 @@ func (w *waiter) explain(r *core.Rollout, result string) {
 	case r.Phase == core.RolloutSuperseded && len(r.History) > 0:
 		message = r.History[len(r.History)-1].Note
 	}
-	w.SayErr("%s %s\n", w.Style.Bad(fmt.Sprintf("rollout %s %s:", r.ID(), r.Phase)), table.Clean(message))
+	w.TellErr("%s %s\n", w.Style.Bad(fmt.Sprintf("rollout %s %s:", r.ID(), r.Phase)), table.Clean(message))
 	troubles := w.troubles[r.ID()]
 	for _, t := range troubles[:min(3, len(troubles))] {
 		if !strings.Contains(message, t.Message) {
-			w.SayErr("  %s on %s: %s\n", t.Instance, t.Node, table.Clean(t.Message))
+			w.TellErr("  %s on %s: %s\n", t.Instance, t.Node, table.Clean(t.Message))
 		}
 		w.printLogs(t.Logs)
 	}
@@ -232,9 +232,9 @@ func (w *waiter) explain(r *core.Rollout, result string) {
 		w.printLogs(logs)
 	}
 	if r.Phase != core.RolloutSuperseded {
-		w.SayErr("  %s\n", result)
+		w.TellErr("  %s\n", result)
 	}
-	w.SayErr("  more: instar rollout show %s\n", r.ID())
+	w.TellErr("  more: instar rollout show %s\n", r.ID())
 }
 
 func (w *waiter) printLogs(lines []string) {

@@ -66,7 +66,7 @@ func (w Work) FollowApplied(u *ui.UI, c *cli.Context, a core.Applied) error {
 func (w Work) Finish(u *ui.UI, c *cli.Context) error {
 	if !c.Bool("wait") {
 		if !ui.ForPrograms(c) {
-			u.Say("%s this has only begun: `%s` shows the progress, and -wait waits for the end\n", u.Style.Warn("!"), w.Shows)
+			u.Tell("%s this has only begun: `%s` shows the progress, and -wait waits for the end\n", u.Style.Warn("!"), w.Shows)
 		}
 		return nil
 	}

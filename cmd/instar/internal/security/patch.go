@@ -177,7 +177,7 @@ func (u commands) startPatch(c *cli.Context, request core.PatchRequest, settled 
 	for said := ""; awaitsComparison(err) && time.Now().Before(deadline); {
 		if err.Error() != said {
 			said = err.Error()
-			u.SayErr("waiting: %s\n", table.Clean(said))
+			u.TellErr("waiting: %s\n", table.Clean(said))
 		}
 		p, err = api.StartPatch(c.Context, connect.Write(c), request)
 	}
@@ -211,7 +211,7 @@ func (u commands) followPatch(
 			}
 			if now := stepText(s.State, s.Note); !ui.ForPrograms(c) && printed[s.Service] != now {
 				printed[s.Service] = now
-				u.Say("%s   %s\n", s.Service, table.Clean(now))
+				u.Tell("%s   %s\n", s.Service, table.Clean(now))
 			}
 		}
 		for i := range p.Nodes {
@@ -221,7 +221,7 @@ func (u commands) followPatch(
 			}
 			if now := stepText(n.State, n.Note); !ui.ForPrograms(c) && printed[n.Node] != now {
 				printed[n.Node] = now
-				u.Say("node %s   %s\n", n.Node, table.Clean(now))
+				u.Tell("node %s   %s\n", n.Node, table.Clean(now))
 			}
 		}
 		if left == 0 {
@@ -323,17 +323,17 @@ func (u commands) printPatchNodes(p *core.Patch) error {
 		return err
 	}
 	if p.State == core.PatchPlanned && ready {
-		u.Say("this is only a plan; to patch one node after the other: instar patch run %s\n", p.ID)
+		u.Tell("this is only a plan; to patch one node after the other: instar patch run %s\n", p.ID)
 	}
 	return nil
 }
 
 func (u commands) printPatch(p *core.Patch) error {
-	u.Say("\n%s   %s   started %s by %s\n", u.Style.Bold("patch "+p.ID), p.State, table.Ago(p.Started), p.By)
+	u.Tell("\n%s   %s   started %s by %s\n", u.Style.Bold("patch "+p.ID), p.State, table.Ago(p.Started), p.By)
 	if len(p.Nodes) > 0 {
 		return u.printPatchNodes(p)
 	}
-	t := table.New("SERVICE", "NOW", "REPLACEMENT", "FIXES", "STATE")
+	t := table.New("SERVICE", "ARTIFACT", "REPLACEMENT", "FIXES", "STATE")
 	ready := false
 	for i := range p.Steps {
 		s := &p.Steps[i]
@@ -351,7 +351,7 @@ func (u commands) printPatch(p *core.Patch) error {
 		u.printDerived(&p.Steps[i])
 	}
 	if p.State == core.PatchPlanned && ready {
-		u.Say("this is only a plan; to roll it out: instar patch run %s\n", p.ID)
+		u.Tell("this is only a plan; to roll it out: instar patch run %s\n", p.ID)
 	}
 	return nil
 }
@@ -362,12 +362,12 @@ func (u commands) printDerived(s *core.PatchStep) {
 		return
 	}
 
-	u.Say("%s: derived from %s\n", s.Service, s.To.Parent)
+	u.Tell("%s: derived from %s\n", s.Service, s.To.Parent)
 	for _, change := range s.Packages {
-		u.Say("  %s\n", table.Clean(change.String()))
+		u.Tell("  %s\n", table.Clean(change.String()))
 	}
 	for _, reason := range s.Left {
-		u.Say("  not fixed: %s\n", table.Clean(reason))
+		u.Tell("  not fixed: %s\n", table.Clean(reason))
 	}
 }
 
@@ -398,7 +398,7 @@ func (u commands) patchListCommand() *cli.Command {
 			slices.SortStableFunc(items, func(a, b core.Patch) int { return b.Started.Compare(a.Started) })
 			return u.Show(c, items, func() error {
 				if len(items) == 0 {
-					u.Say("no patches; to look for replacements: instar patch plan\n")
+					u.Tell("no patches; to look for replacements: instar patch plan\n")
 					return nil
 				}
 				t := table.New("PATCH", "STATE", "VULNERABILITY", "SCOPE", "PATCHED", "STARTED", "BY")

@@ -78,10 +78,10 @@ func (u commands) vulnerabilityTable(all *core.Vulnerabilities, whole bool) erro
 			return err
 		}
 	} else {
-		u.Say("no open vulnerabilities\n")
+		u.Tell("no open vulnerabilities\n")
 	}
 	if hidden := len(all.Items) - rows; hidden > 0 {
-		u.Say("%s accepted or not affecting a service; -all shows them\n", english.CountOf(hidden, "more is", "more are"))
+		u.Tell("%s accepted or not affecting a service; -all shows them\n", english.CountOf(hidden, "more is", "more are"))
 	}
 	u.printFailedPatches(all)
 	return nil
@@ -98,7 +98,7 @@ func (u commands) printFailedPatches(all *core.Vulnerabilities) {
 			}
 
 			said[t.Service] = true
-			u.Say("%s service %s is still vulnerable: patch %s has failed, and that is accepted until %s\n",
+			u.Tell("%s service %s is still vulnerable: patch %s has failed, and that is accepted until %s\n",
 				u.Style.Warn("!"), t.Service, t.Patch, t.Until.Format(time.DateOnly))
 		}
 	}
@@ -170,14 +170,14 @@ func dataAge(t time.Time) string {
 
 func (u commands) printVulnerability(all *core.Vulnerabilities, id string) error {
 	if len(all.Items) == 0 {
-		u.Say("no running service is known to have %s\n", table.Clean(id))
+		u.Tell("no running service is known to have %s\n", table.Clean(id))
 		return nil
 	}
 	for i := range all.Items {
 		v := &all.Items[i]
-		u.Say("%s   %s   %s\n", u.Style.Bold(v.ID), u.severity(v.Severity), u.standing(v))
+		u.Tell("%s   %s   %s\n", u.Style.Bold(v.ID), u.severity(v.Severity), u.standing(v))
 		if len(v.Aliases) > 0 {
-			u.Say("also known as %s\n", table.Clean(strings.Join(v.Aliases, ", ")))
+			u.Tell("also known as %s\n", table.Clean(strings.Join(v.Aliases, ", ")))
 		}
 		u.Say("\n")
 		t := table.New("SERVICE", "REVISION", "PACKAGE", "VERSION", "FIXED IN", "INSTANCES", "KNOWN", "DUE", "STATUS",
@@ -238,7 +238,7 @@ func (u commands) printUnknown(all *core.Vulnerabilities) {
 		}
 	}
 	for _, reason := range reasons {
-		u.Say("%s %s may have more vulnerabilities: %s\n",
+		u.Tell("%s %s may have more vulnerabilities: %s\n",
 			u.Style.Warn("!"), english.Some(places[reason], 5), table.Clean(reason))
 	}
 
@@ -247,7 +247,7 @@ func (u commands) printUnknown(all *core.Vulnerabilities) {
 		sources = append(sources, fmt.Sprintf("%s: %s, imported %s", s.Name, dataAge(s.Built), table.Ago(s.Imported)))
 	}
 	if len(sources) > 0 {
-		u.Say("%s\n", u.Style.Faint("advisories "+table.Clean(strings.Join(sources, "; "))))
+		u.Tell("%s\n", u.Style.Faint("advisories from "+table.Clean(strings.Join(sources, "; "))))
 	}
 }
 
@@ -264,7 +264,7 @@ func (u commands) printNextSteps(ctx context.Context, api *client.Client, all *c
 	}
 
 	for _, step := range slices.Sorted(maps.Keys(steps)) {
-		u.Say("%s\n", step)
+		u.Tell("%s\n", step)
 	}
 }
 

@@ -35,7 +35,7 @@ func (u *UI) PrintDiff(diff []core.Diff) {
 		case l.New == "":
 			mark = u.Style.Bad("-")
 		}
-		u.Say("  %s %s  %s\n", mark, table.Pad(table.Clean(l.Path), width), l.value)
+		u.Tell("  %s %s  %s\n", mark, table.Pad(table.Clean(l.Path), width), l.value)
 		u.printTextDiff(l.Text)
 	}
 }

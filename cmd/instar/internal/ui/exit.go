@@ -71,10 +71,10 @@ func (u *UI) ReportError(err error) int {
 	}
 	code, message, hint := describe(err)
 	if message != "" {
-		u.SayErr("%s %s\n", u.errStyle.Bad("error:"), setting.Unfold(message))
+		u.TellErr("%s %s\n", u.errStyle.Bad("error:"), setting.Unfold(message))
 	}
 	if hint != "" {
-		u.SayErr("%s %s\n", u.errStyle.Faint(" hint:"), setting.Unfold(hint))
+		u.TellErr("%s %s\n", u.errStyle.Faint(" hint:"), setting.Unfold(hint))
 	}
 	return code
 }

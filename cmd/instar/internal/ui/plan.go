@@ -17,7 +17,7 @@ const manyServices = 20
 // PrintPlan shows what a plan changes, service by service.
 func (u *UI) PrintPlan(plan *core.Plan) error {
 	if plan.Cluster != "" {
-		u.Say("%s\n", u.Style.Bold(fmt.Sprintf("cluster %q", plan.Cluster)))
+		u.Tell("%s\n", u.Style.Bold(fmt.Sprintf("cluster %q", plan.Cluster)))
 	}
 	u.printSecretPlans(plan)
 	unchanged := 0
@@ -31,16 +31,16 @@ func (u *UI) PrintPlan(plan *core.Plan) error {
 		}
 		u.PrintServicePlan(p)
 		for _, line := range p.Warnings {
-			u.Say("  %s %s\n", u.Style.Warn("!"), table.Clean(line))
+			u.Tell("  %s %s\n", u.Style.Warn("!"), table.Clean(line))
 		}
 	}
 	if len(plan.Services) > manyServices && unchanged > 0 {
-		u.Say("%d of %d services   no change\n", unchanged, len(plan.Services))
+		u.Tell("%d of %d services   no change\n", unchanged, len(plan.Services))
 	}
 	u.printEnvironmentPlans(plan)
 	u.printAddressPlans(plan)
 	if len(plan.Services) == 0 && len(plan.Secrets) == 0 && len(plan.Environments) == 0 && len(plan.Addresses) == 0 {
-		u.Say("no services are declared\n")
+		u.Tell("no services are declared\n")
 	}
 	return nil
 }
@@ -53,9 +53,9 @@ func (u *UI) printSecretPlans(plan *core.Plan) {
 		case core.ActionNone:
 			continue
 		case core.ActionCreate:
-			u.Say("%s   new, for %s\n", name, strings.Join(s.Services, ", "))
+			u.Tell("%s   new, for %s\n", name, strings.Join(s.Services, ", "))
 		default:
-			u.Say("%s\n", name)
+			u.Tell("%s\n", name)
 			u.PrintDiff(s.Diff)
 		}
 	}
@@ -64,11 +64,11 @@ func (u *UI) printSecretPlans(plan *core.Plan) {
 func (u *UI) printAddressPlans(plan *core.Plan) {
 	for _, a := range plan.Addresses {
 		what := map[core.Action]string{core.ActionCreate: "new   ", core.ActionNone: "no change   "}[a.Action]
-		u.Say("%s   %s%s on one of %s\n",
+		u.Tell("%s   %s%s on one of %s\n",
 			u.Style.Bold(fmt.Sprintf("address %q", a.Address)), what, a.IP, strings.Join(a.Nodes, ", "))
 		u.PrintDiff(a.Diff)
 		for _, line := range a.Warnings {
-			u.Say("  %s %s\n", u.Style.Warn("!"), table.Clean(line))
+			u.Tell("  %s %s\n", u.Style.Warn("!"), table.Clean(line))
 		}
 	}
 }
@@ -82,18 +82,18 @@ func (u *UI) printEnvironmentPlans(plan *core.Plan) {
 		}
 		switch {
 		case len(e.Switches) > 1:
-			u.Say("%s   switches together: %s\n", name, strings.Join(e.Switches, ", "))
+			u.Tell("%s   switches together: %s\n", name, strings.Join(e.Switches, ", "))
 		case len(e.Switches) == 1:
-			u.Say("%s   switches: %s\n", name, e.Switches[0])
+			u.Tell("%s   switches: %s\n", name, e.Switches[0])
 		default:
-			u.Say("%s   no service changes\n", name)
+			u.Tell("%s   no service changes\n", name)
 		}
 		u.PrintDiff(e.Diff)
 		for _, line := range e.Warnings {
-			u.Say("  %s %s\n", u.Style.Warn("!"), table.Clean(line))
+			u.Tell("  %s %s\n", u.Style.Warn("!"), table.Clean(line))
 		}
 		if len(e.Switches) > 0 && len(e.Stays) > 0 {
-			u.Say("    unchanged, for the old and the new revisions: %s\n", strings.Join(e.Stays, ", "))
+			u.Tell("    unchanged, for the old and the new revisions: %s\n", strings.Join(e.Stays, ", "))
 		}
 	}
 }
@@ -103,10 +103,10 @@ func (u *UI) PrintServicePlan(p *core.ServicePlan) {
 	name := u.Style.Bold(fmt.Sprintf("service %q", p.Service))
 	switch p.Action {
 	case core.ActionNone:
-		u.Say("%s   no change   revision %d%s\n", name, p.To, inProgress(p))
+		u.Tell("%s   no change   revision %d%s\n", name, p.To, inProgress(p))
 		return
 	case core.ActionCreate:
-		u.Say("%s   new, revision %d   %s\n", name, p.To, p.Strategy)
+		u.Tell("%s   new, revision %d   %s\n", name, p.To, p.Strategy)
 	case core.ActionScale:
 		what := "scale"
 		if p.FromCount == p.Count && !slices.ContainsFunc(p.Diff, func(d core.Diff) bool {
@@ -114,11 +114,11 @@ func (u *UI) PrintServicePlan(p *core.ServicePlan) {
 		}) && len(p.Diff) > 0 {
 			what = "settings"
 		}
-		u.Say("%s   revision %d   %s%s\n", name, p.To, what, inProgress(p))
+		u.Tell("%s   revision %d   %s%s\n", name, p.To, what, inProgress(p))
 	case core.ActionReturn:
-		u.Say("%s   %s   %s\n", name, returnText(p), p.Strategy)
+		u.Tell("%s   %s   %s\n", name, returnText(p), p.Strategy)
 	default:
-		u.Say("%s   %s   %s\n", name, Transition(p.From, p.To), p.Strategy)
+		u.Tell("%s   %s   %s\n", name, Transition(p.From, p.To), p.Strategy)
 	}
 	if p.Action == core.ActionCreate {
 		u.printNewService(p.Diff)
@@ -126,49 +126,49 @@ func (u *UI) PrintServicePlan(p *core.ServicePlan) {
 			return !strings.HasPrefix(d.Path, "scale.") && !strings.HasPrefix(d.Path, "patch.") && d.Path != "rollout.max_age"
 		}))
 	} else {
-		u.PrintDiff(p.Diff)
+		diff := slices.Clone(p.Diff)
+		if p.FromCount != 0 && p.FromCount != p.Count {
+			diff = append(diff, core.Diff{Path: "count", Old: fmt.Sprint(p.FromCount), New: fmt.Sprint(p.Count)})
+		}
+		u.PrintDiff(diff)
 	}
-	switch {
-	case p.Action == core.ActionCreate || p.FromCount == p.Count:
-	case p.FromCount != 0:
-		u.Say("  %s count  %d → %d\n", u.Style.Warn("~"), p.FromCount, p.Count)
-	case p.Action == core.ActionScale: // from 0, or an older daemon does not send the count
-		u.Say("  %s count  %d\n", u.Style.Warn("~"), p.Count)
+	if p.Action == core.ActionScale && p.FromCount == 0 && p.Count != 0 { // also if an older daemon sends no count
+		u.Tell("  %s count  %d\n", u.Style.Warn("~"), p.Count)
 	}
 	if len(p.Tasks) > 0 {
-		u.Say("    tasks: %s\n", table.Clean(strings.Join(p.Tasks, ", ")))
+		u.Tell("    tasks: %s\n", table.Clean(strings.Join(p.Tasks, ", ")))
 	}
 	if p.Count == 0 {
-		u.Say("    the count is 0, so no instance will run; to start one: instar service scale %s 1\n", p.Service)
+		u.Tell("    the count is 0, so no instance will run; to start one: instar service scale %s 1\n", p.Service)
 	}
 	if p.Origin != "" {
-		u.Say("    %s\n", table.Clean(p.Origin))
+		u.Tell("    %s\n", table.Clean(p.Origin))
 	}
 	for _, line := range slices.Concat(p.Volumes, p.Certificates) {
-		u.Say("    %s\n", table.Clean(line))
+		u.Tell("    %s\n", table.Clean(line))
 	}
 	switch {
 	case p.Creates > 0 && len(p.Replaces) > 0 && p.Ensemble != "":
-		u.Say("    %s will be replaced in its turn, while the other members of %s are ready\n",
+		u.Tell("    %s will be replaced in its turn, while the other members of %s are ready\n",
 			table.Some(p.Replaces), p.Ensemble)
 	case p.Creates > 0 && len(p.Replaces) > 0 && p.Strategy == core.StrategyRolling:
-		u.Say("    %s will be created, %d replaced step by step (max_surge %s, max_unavailable %s): %s\n",
+		u.Tell("    %s will be created, %d replaced step by step (max_surge %s, max_unavailable %s): %s\n",
 			english.Count(p.Creates, "instance"), len(p.Replaces), p.MaxSurge, p.MaxUnavailable, table.Some(p.Replaces))
 	case p.Creates > 0 && len(p.Replaces) > 0 && p.Strategy == core.StrategyRecreate:
-		u.Say("    %s will be created after %s stopped, and requests wait until then: %s\n",
+		u.Tell("    %s will be created after %s stopped, and requests wait until then: %s\n",
 			english.Count(p.Creates, "instance"), english.CountOf(len(p.Replaces), "has", "have"), table.Some(p.Replaces))
 	case p.Creates > 0 && len(p.Replaces) > 0 && len(p.Canary) > 0:
-		u.Say("    %s will be created and get %s. %d replaced after that: %s\n",
+		u.Tell("    %s will be created and get %s. %d replaced after that: %s\n",
 			english.Count(p.Creates, "instance"), canaryPlan(p.Canary), len(p.Replaces), table.Some(p.Replaces))
 	case p.Creates > 0 && len(p.Replaces) > 0:
-		u.Say("    %s will be created, %d replaced after the switch: %s\n",
+		u.Tell("    %s will be created, %d replaced after the switch: %s\n",
 			english.Count(p.Creates, "instance"), len(p.Replaces), table.Some(p.Replaces))
 	case p.Creates > 0:
-		u.Say("    %s will be created\n", english.Count(p.Creates, "instance"))
+		u.Tell("    %s will be created\n", english.Count(p.Creates, "instance"))
 	}
 	if p.Creates > 0 && p.From != 0 {
 		for _, line := range stepTimes(p) {
-			u.Say("    %s\n", line)
+			u.Tell("    %s\n", line)
 		}
 	}
 }

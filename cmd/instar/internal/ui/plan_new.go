@@ -60,7 +60,7 @@ func (a attributes) routeURL(route string) string {
 func (u *UI) printNewService(a attributes) {
 	line := func(label, text string) {
 		if text != "" {
-			u.Say("  %s %-9s %s\n", u.Style.Good("+"), label, table.ShortDigests(strings.TrimSpace(text)))
+			u.Tell("  %s %-9s %s\n", u.Style.Good("+"), label, table.ShortDigests(strings.TrimSpace(text)))
 		}
 	}
 	if source := a.get("artifact.source"); source != "" {

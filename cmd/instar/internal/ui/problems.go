@@ -22,18 +22,18 @@ func (u *UI) printRisk(r *core.Risk, indent string, maxLines int) {
 	case core.SeverityWarning:
 		mark = u.Style.Warn("!")
 	}
-	u.Say("%s%s %s", indent, mark, table.Clean(r.Message))
+	head := indent + mark + " " + table.Clean(r.Message)
 	if r.Severity == core.SeverityNotice && r.Cause == nil && r.Hint != "" {
-		u.Say(" %s\n", u.Style.Faint("("+table.Clean(r.Hint)+")"))
+		u.Tell("%s %s\n", head, u.Style.Faint("("+table.Clean(r.Hint)+")"))
 		return
 	}
 	if !r.Since.IsZero() {
-		u.Say(" %s", u.Style.Faint("(for "+table.Span(max(0, time.Since(r.Since)))+")"))
+		head += " " + u.Style.Faint("(for "+table.Span(max(0, time.Since(r.Since)))+")")
 	}
-	u.Say("\n")
+	u.Tell("%s\n", head)
 	detail := func(label, text string) {
 		if text != "" {
-			u.Say("%s  %s %s\n", indent, u.Style.Faint(label), table.Clean(text))
+			u.Tell("%s  %s %s\n", indent, u.Style.Faint(label), table.Clean(text))
 		}
 	}
 	if r.Cause != nil {

@@ -40,6 +40,9 @@ func New(in io.Reader, out, errOut io.Writer) *UI {
 	if f, ok := out.(*os.File); ok && u.IsTerminal {
 		u.Style.Columns, _, _ = term.GetSize(int(f.Fd())) // 0 if it is unknown
 	}
+	if f, ok := errOut.(*os.File); ok {
+		u.errStyle.Columns, _, _ = term.GetSize(int(f.Fd())) // 0 if it is no terminal
+	}
 	if f, ok := in.(*os.File); ok {
 		u.CanPrompt = u.IsTerminal && term.IsTerminal(int(f.Fd()))
 	}
@@ -57,9 +60,19 @@ func isTerminal(w io.Writer) bool {
 // Say prints text for people. It ignores errors of the terminal: there is no other place to report them.
 func (u *UI) Say(format string, args ...any) { fmt.Fprintf(u.Out, format, args...) }
 
-// SayDone is Say for a success: it puts a check mark in front.
+// Tell is Say for whole lines of sentences, which it fits to the width of a terminal.
+func (u *UI) Tell(format string, args ...any) {
+	u.Say("%s", u.Style.Wrap(fmt.Sprintf(format, args...)))
+}
+
+// TellErr is Tell for standard error.
+func (u *UI) TellErr(format string, args ...any) {
+	u.SayErr("%s", u.errStyle.Wrap(fmt.Sprintf(format, args...)))
+}
+
+// SayDone is Tell for a success: it puts a check mark in front.
 func (u *UI) SayDone(format string, args ...any) {
-	u.Say("%s %s", u.Style.Good("✔"), fmt.Sprintf(format, args...))
+	u.Tell("%s %s", u.Style.Good("✔"), fmt.Sprintf(format, args...))
 }
 
 // SayErr is Say for standard error.

@@ -95,7 +95,11 @@ func stepDetail(v *core.RolloutView, step core.RolloutPhase, now time.Time) stri
 
 	switch step {
 	case core.RolloutProvisioning:
-		return columns(fmt.Sprintf("%d/%d created", p.Created, p.Wanted), strings.Join(p.Nodes, " "))
+		nodes := ""
+		if len(p.Nodes) > 0 {
+			nodes = "on " + strings.Join(p.Nodes, " ")
+		}
+		return columns(fmt.Sprintf("%d/%d created", p.Created, p.Wanted), nodes)
 	case core.RolloutVerifying:
 		smoke := ""
 		if p.Total > 0 {
@@ -107,7 +111,7 @@ func stepDetail(v *core.RolloutView, step core.RolloutPhase, now time.Time) stri
 	case core.RolloutCanary:
 		return canary(r, p)
 	case core.RolloutSwitching:
-		return columns(fmt.Sprintf("%s → %d", r.Service, r.To), switched(r, p))
+		return columns(fmt.Sprintf("to revision %d", r.To), switched(r, p))
 	case core.RolloutBaking:
 		return baking(r, p, now)
 	case core.RolloutRetiring:

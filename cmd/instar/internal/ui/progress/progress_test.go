@@ -54,23 +54,23 @@ func TestLines(t *testing.T) {
 		want string
 	}{
 		"rolling": {rolling, `rollout shop/2                                                     00:33
- ✔ provisioning   3/20 created          n1 n2
+ ✔ provisioning   3/20 created          on n1 n2
  ✔ verifying      3/20 healthy          smoke 2/2
- ● switching      shop → 2              7/20 replaced, 13 to go
+ ● switching      to revision 2         7/20 replaced, 13 to go
  ○ baking`},
 		"rolled": {rolled, `rollout shop/2                                                     00:33
- ✔ provisioning   3/3 created           n1 n2
+ ✔ provisioning   3/3 created           on n1 n2
  ✔ verifying      3/3 healthy           smoke 2/2
- ✔ switching      shop → 2              confirmed by n1/local after 1m1s
+ ✔ switching      to revision 2         confirmed by n1/local after 1m1s
  ✔ baking`},
 		"baking": {baking, `rollout shop/2                                                     00:33
- ✔ provisioning   3/3 created           n1 n2
+ ✔ provisioning   3/3 created           on n1 n2
  ✔ verifying      3/3 healthy           smoke 2/2
- ✔ switching      shop → 2              confirmed by n1/local in 41 ms
+ ✔ switching      to revision 2         confirmed by n1/local in 41 ms
  ● baking         0:23 of 1:00          3/3 healthy, 3 warm
  ○ retiring`},
 		"early": {early, `rollout shop/2                                                     00:33
- ● provisioning   1/3 created           n1 n2
+ ● provisioning   1/3 created           on n1 n2
  ○ verifying
  ○ switching
  ○ baking
@@ -78,7 +78,7 @@ func TestLines(t *testing.T) {
    waiting: 2 of 3 instances
    ! shop-a on n1: bad·[2J`},
 		"failed": {failed, `rollout shop/2                                                     00:33
- ✔ provisioning   3/3 created           n1 n2
+ ✔ provisioning   3/3 created           on n1 n2
  ✘ verifying      3/3 healthy           smoke 2/2
  ○ switching
  ○ baking
@@ -92,7 +92,7 @@ func TestLines(t *testing.T) {
 	}
 }
 
-// The block is redrawn in place: it moves up by the number of lines drawn before, never wraps, and clears old lines.
+// The block is redrawn in place: it moves up by the number of lines drawn before, fits them, and clears old lines.
 func TestBlockDrawsInPlace(t *testing.T) {
 	var out bytes.Buffer
 	width := 30
@@ -101,7 +101,7 @@ func TestBlockDrawsInPlace(t *testing.T) {
 		t.Fatal(err)
 	}
 	first := out.String()
-	if n := strings.Count(first, "\n"); n != 6 || strings.Contains(first, "\x1b[6A") {
+	if n := strings.Count(first, "\n"); n != 9 || !strings.Contains(first, "smoke 2/2") {
 		t.Fatalf("%d lines in %q", n, first)
 	}
 	for _, line := range strings.Split(strings.ReplaceAll(first, "\x1b[2K", ""), "\n") {
@@ -113,7 +113,7 @@ func TestBlockDrawsInPlace(t *testing.T) {
 	if err := s.Show([]core.RolloutView{rollout(core.RolloutBaking)}, start); err != nil {
 		t.Fatal(err)
 	}
-	if got := out.String(); !strings.HasPrefix(got, "\x1b[6A") || !strings.HasSuffix(got, "\x1b[J") {
+	if got := out.String(); !strings.HasPrefix(got, "\x1b[9A") || !strings.HasSuffix(got, "\x1b[J") {
 		t.Errorf("second drawing %q", got)
 	}
 }

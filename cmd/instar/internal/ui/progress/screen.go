@@ -38,9 +38,10 @@ func (b *block) Show(views []core.RolloutView, now time.Time) error {
 		fmt.Fprintf(&out, b.style.Own("\x1b[%dA"), b.drawn)
 	}
 	width := b.width()
-	b.drawn = 0
+	b.drawn, b.style.Columns = 0, width
 	for i := range views {
-		for _, line := range Lines(&views[i], now, b.style) {
+		text := b.style.Wrap(strings.Join(Lines(&views[i], now, b.style), "\n"))
+		for line := range strings.SplitSeq(text, "\n") {
 			out.WriteString(b.style.Own("\x1b[2K") + cut(line, width) + "\n")
 			b.drawn++
 		}

@@ -23,6 +23,7 @@ func fitting(widths []int, terminal int) int {
 // overflow returns lines with the cells of a row from a column on, each with its title. So no value is cut. A line
 // breaks between cells, and within a long cell between words.
 func (t *Table) overflow(row []string, from int, style Style) (lines []string) {
+	isBroken := false // the last line has the rest of a cell, beside which the next title would be overlooked
 	add := func(separator, text string) {
 		if last := len(lines) - 1; last >= 0 && Width(lines[last]+separator+text) <= style.Columns {
 			lines[last] += separator + text
@@ -38,10 +39,12 @@ func (t *Table) overflow(row []string, from int, style Style) (lines []string) {
 		if t.header[i] != "" {
 			cell = style.Faint(strings.ToLower(t.header[i])+":") + " " + cell
 		}
-		if Width(indent+cell) <= style.Columns {
+		fits := Width(indent+cell) <= style.Columns
+		if fits && !isBroken {
 			add("  ", cell)
 			continue
 		}
+		isBroken = !fits
 		words := strings.Split(cell, " ")
 		lines = append(lines, indent+words[0])
 		for _, word := range words[1:] {
