@@ -42,7 +42,20 @@ func flagsFirst(app *cli.App, args []string) []string {
 		needsCommand = len(commands) > 0 && !hasFlag(cmd, "o") // see inherit
 	}
 	moved, positional := partition(flags, rest)
+	if asksForHelp(flags, moved) {
+		positional = nil // the library would take the first one for a topic of the help
+	}
 	return append(append(out, moved...), positional...)
+}
+
+// asksForHelp reports whether -h is one of some flags, and not the value of one.
+func asksForHelp(flags []cli.Flag, args []string) bool {
+	for i := 0; i < len(args); i += words(flags, args[i:]) {
+		if slices.Contains(cli.HelpFlag.Names(), strings.TrimLeft(args[i], "-")) {
+			return true
+		}
+	}
+	return false
 }
 
 // leadingFlags counts the words at the beginning of args that are flags or their values.

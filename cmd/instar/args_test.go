@@ -15,6 +15,8 @@ func TestFlagsFirst(t *testing.T) {
 		"instar -o json service show shop -at 3":       "instar -o json service show -at 3 shop",
 		"instar service show shop -o=yaml":             "instar service show -o=yaml shop",
 		"instar logs shop -f -tail 5":                  "instar logs -f -tail 5 shop",
+		"instar rollback shop -to 2 -h":                "instar rollback -to 2 -h",
+		"instar rollback shop -reason -h":              "instar rollback -reason -h shop",
 		"instar logs -- -f":                            "instar logs -- -f",
 		"instar audit prove 7 -file log -key k":        "instar audit prove -file log -key k 7",
 		"instar policy replay -since 90d":              "instar policy replay -since=2160h0m0s",

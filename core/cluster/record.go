@@ -65,7 +65,7 @@ func LoadRecord(dataDir string) (*Record, error) {
 	var r Record
 	if err := json.Unmarshal(data, &r); err != nil {
 		return nil, core.Errorf(core.CodeCorrupt, "%s cannot be decoded: %w", path, err).
-			WithHint("restore it, or let the node join again with an empty directory after instar cluster remove")
+			WithHint("restore it, or let the node join again with an empty directory after instar cluster remove NODE")
 	}
 	if r.Format != core.Format {
 		return nil, core.Errorf(core.CodeUnsupported, "%s has format %d, this instard reads format %d",

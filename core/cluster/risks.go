@@ -42,7 +42,7 @@ func risks(s *core.ClusterStatus, now time.Time) []core.Risk {
 	versionRisks(s, add)
 	clockRisks(s, add)
 	if s.Recovery != nil && s.Recovery.Approved.IsZero() {
-		add(core.ProblemRecovery, core.SeverityWarning, "", "instar recovery show lists what was found",
+		add(core.ProblemRecovery, core.SeverityWarning, "", "`instar recovery show` lists what was found",
 			"the cluster was restored and changes nothing until the recovery is approved")
 	}
 	core.SortRisks(out)

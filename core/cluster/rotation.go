@@ -31,7 +31,7 @@ func (c *Cluster) RotateAuthority(ctx context.Context, meta core.Meta) (core.Rec
 		if r := cluster.Rotation; r != nil {
 			return core.Errorf(core.CodeConflict, "a rotation of the CA is in progress since %s",
 				r.Since.Format("2006-01-02 15:04")).
-				WithHint("instar cluster status says what it waits for")
+				WithHint("`instar cluster status` says what it waits for")
 		}
 		old, err := digestOf(cluster.CA[0])
 		if err != nil {

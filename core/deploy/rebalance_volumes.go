@@ -45,7 +45,7 @@ func addVolumeMoves(r state.Reader, plan *core.Rebalance, ledger *place.Ledger, 
 func whyNotRebalanced(r state.Reader, request *place.Request) string {
 	service := request.Service
 	if svc, _ := state.Services.Get(r, service); svc.Count > 1 || len(state.VolumeGroup(r, service)) > 1 {
-		return "several instances share its volumes; `instar volume move` moves them together"
+		return "several instances share its volumes; `instar volume move SERVICE -to NODE` moves them together"
 	}
 	if state.HasVolumeJob(r, service) {
 		return "a snapshot, a restore or a move of its volumes is in progress"

@@ -93,7 +93,7 @@ func (s *server) certificate(leaf *x509.Certificate) (identity.Caller, error) {
 // callerOf returns the caller of a Token object, unless the token has expired.
 func (s *server) callerOf(t core.Token, what string) (identity.Caller, error) {
 	if !t.Expires.IsZero() && !s.Now().Before(t.Expires) {
-		hint := "an administrator can issue another one: instar token create"
+		hint := "an administrator can issue another one: instar token create NAME"
 		if strings.HasPrefix(t.Principal, sso.Prefix) {
 			hint = "sign in again: instar login -sso ADDRESS"
 		}

@@ -45,7 +45,7 @@ func FirstBackupHint(r Reader, vol *core.Volume) string {
 
 	switch repository, err := BackupRepository(r); {
 	case err != nil:
-		return "instar backup init ADDRESS, then instar backup schedule"
+		return "instar backup init ADDRESS, then instar backup schedule NAME -at @daily"
 	case repository.Excludes(vol.ID()) || !LastBackup(r, vol).IsZero():
 		return ""
 	case repository.Paused:

@@ -47,10 +47,10 @@ func TestPlanAndStatusNameTheData(t *testing.T) {
 		t.Helper()
 		c.WantExit(2, "volume db/data is new, at data; no copy on another node, "+text, "plan", db.Write(t, c.Dir))
 	}
-	wantPlan("no scheduled backup (instar backup init)")
+	wantPlan("no scheduled backup (instar backup init ADDRESS)")
 	repository, password := harness.ResticPlace(t)
 	c.Must("backup", "init", repository, "-password-file", password)
-	wantPlan("no scheduled backup (instar backup schedule)")
+	wantPlan("no scheduled backup (instar backup schedule NAME -at @daily)")
 	c.Must("backup", "schedule", "rare", "-at", "0 0 29 2 *")
 	wantPlan("backups by schedule rare")
 

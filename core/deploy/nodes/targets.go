@@ -87,7 +87,7 @@ func giveUpLocal(tx *state.Tx, req core.TargetRequest, now time.Time) error {
 
 func errControlled(id string) error {
 	return core.Errorf(core.CodeConflict, "target %s is healthy, so it cannot be given up", id).
-		WithHint("to stop using it, change the services, then remove its block with `instar cluster configure`")
+		WithHint("to stop using it, change the services, then remove its block with `instar cluster configure DIR`")
 }
 
 // AcceptBackend makes what one node reaches the backend of a shared target.

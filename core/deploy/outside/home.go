@@ -101,7 +101,7 @@ func (n Nodes) ChooseHome(
 	if len(s.tied) > 1 && hasLocal {
 		return Home{}, refuse(services[0], "services %s share a directory, but have their data on nodes %s",
 			english.And(services), english.And(s.tied)).
-			WithHint("bring their volumes to one node with `instar volume move`. %s", hintAtNFS)
+			WithHint("bring their volumes to one node with `instar volume move SERVICE -to NODE`. %s", hintAtNFS)
 	}
 	return s.choose(services[0])
 }

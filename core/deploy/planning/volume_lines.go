@@ -72,13 +72,13 @@ func describeBackups(r state.Reader, id string, v *core.VolumeSpec) string {
 	case v.EngineName() != "":
 		lack = "only the container engine can read it"
 	case err != nil:
-		lack = "instar backup init"
+		lack = "instar backup init ADDRESS"
 	case repository.Excludes(id):
 		lack = "it is excluded"
 	case repository.Paused:
 		lack = "instar backup resume"
 	case len(repository.Schedules) == 0:
-		lack = "instar backup schedule"
+		lack = "instar backup schedule NAME -at @daily"
 	default:
 		return "backups by schedule " + repository.Schedules[0].Name
 	}

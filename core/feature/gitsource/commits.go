@@ -196,7 +196,7 @@ func claimServices(r state.Reader, source *core.Source, status *core.SourceStatu
 	if source.Spec.Prune && len(declared) == 0 && len(status.Undeclared) > 0 {
 		return core.Errorf(core.CodeInvalid,
 			"the commit declares no service, so prune would delete all services of the source").
-			WithHint("if you want that, use `instar service delete`")
+			WithHint("if you want that, use `instar service delete SERVICE`")
 	}
 	return nil
 }

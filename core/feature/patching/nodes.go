@@ -127,7 +127,7 @@ func (f *Feature) nodeOf(r state.Reader, name, vulnerability string) core.PatchN
 			"the configuration of the node has no command to update its machine; "+nodesettings.CommandHint("maintenance")
 	case never:
 		n.State, n.Note = core.StepRefused, why+
-			". Use three voters; or drain the node with `instar node drain`, and update it by hand"
+			". Use three voters; or drain the node with `instar node drain NODE`, and update it by hand"
 	}
 	return n
 }

@@ -113,7 +113,7 @@ func (s *step) clearBackoff(services []string) {
 func checkUsersCanStop(r state.Reader, restore *core.VolumeRestore) error {
 	if run := runningTask(state.DataUsers(r, restore.Service, restore.Has)); run != "" {
 		return core.Errorf(core.CodeConflict, "task %s uses the volumes of %s", run, restore.Service).
-			WithObject(core.KindTaskRun, run).WithHint("wait for its end, or cancel it with `instar task cancel`")
+			WithObject(core.KindTaskRun, run).WithHint("wait for its end, or cancel it with `instar task cancel SERVICE TASK`")
 	}
 	for _, service := range state.Borrowers(r, restore.Service, restore.Has) {
 		if deploy.CurrentRollout(r, service) != "" {

@@ -18,14 +18,14 @@ func ofHolder(a *core.AddressView, node string) []core.Risk {
 
 	hint := "add a node with a traffic target in its subnet"
 	if len(a.Unable) > 0 {
-		hint = "keepalived does not work on " + english.And(a.Unable) + ": instar status says why"
+		hint = "keepalived does not work on " + english.And(a.Unable) + ": `instar status` says why"
 	}
 	return finding(core.SeverityCritical, hint, "no other reachable node can hold address %s", a.Address.Name)
 }
 
 // ofAddress names an address that does not have one known holder.
 func ofAddress(a *core.AddressView) []core.Risk {
-	const inspect = "instar status says why"
+	const inspect = "`instar status` says why"
 	switch name := a.Address.Name; {
 	case len(a.Holders) == 1:
 		return nil

@@ -16,7 +16,7 @@ func ofArtifacts(v *state.View, status *core.ClusterStatus, node string) (out []
 			continue
 		}
 		risk := finding(core.SeverityWarning,
-			"instar status names copies that fail; two nodes need the driver "+revision.Spec.Compute.Driver,
+			"`instar status` names copies that fail; two nodes need the driver "+revision.Spec.Compute.Driver,
 			"service %s would lose the only verified copy of %s", name, artifact.Source)[0]
 		risk.Service = name
 		out = append(out, risk)

@@ -18,7 +18,7 @@ import (
 func (f *Facts) ofBackups() []core.Risk {
 	out := append(f.ofRepository(), f.ofSchedules()...)
 	if len(out) == 0 {
-		out = finding(core.SeverityWarning, "instar backup init ADDRESS, then instar backup schedule",
+		out = finding(core.SeverityWarning, "instar backup init ADDRESS, then instar backup schedule NAME -at @daily",
 			"no backups are set up")
 	}
 	return slices.Concat(out, f.ofUnsaved(), f.ofBackupDrills(), f.ofDrill())
@@ -77,7 +77,8 @@ func (f *Facts) ofRepository() []core.Risk {
 	case r.Complete.IsZero():
 		return finding(core.SeverityWarning, "instar backup create", "%s", last)
 	case len(r.Schedules) == 0:
-		return finding(core.SeverityWarning, "add one with instar backup schedule", "%s, and there is no schedule", last)
+		return finding(core.SeverityWarning, "add one with instar backup schedule NAME -at @daily",
+			"%s, and there is no schedule", last)
 	}
 	return finding(core.SeverityNotice, "", "%s", last)
 }

@@ -14,7 +14,7 @@ func (f *Facts) ofComparisons() (out []core.Risk) {
 		command := "instar volume verify " + g.Service
 		if c := g.Differed(f.View); c != nil {
 			out = append(out, core.Risk{
-				Service: g.Service, Severity: core.SeverityWarning, Hint: "instar status names the files. Then: " + command,
+				Service: g.Service, Severity: core.SeverityWarning, Hint: "`instar status` names the files. Then: " + command,
 				Message: fmt.Sprintf("the copy of %s on %s differed %s ago", g.Service, c.Node, f.age(c.Ended)),
 			})
 		}

@@ -40,7 +40,7 @@ func (l *loss) ofEnsemble(e *core.EnsembleSpec) []core.Risk {
 	case e.Size < 3:
 		hint = "only an ensemble of 3 or more has a majority without one member"
 	case left < state.Majority(e):
-		hint = "instar status " + e.Name + " says why other members are not ready"
+		hint = "`instar status " + e.Name + "` says why other members are not ready"
 	}
 
 	if left < state.Majority(e) {

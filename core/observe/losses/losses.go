@@ -106,7 +106,7 @@ func (l *loss) ofQuorum(m *core.MemberView) []core.Risk {
 func ofTraffic(v *state.View, status *core.ClusterStatus, node string) (out []core.Risk) {
 	for _, route := range planning.SoleRoutes(v, node) {
 		out = append(out, finding(core.SeverityCritical,
-			"copy the block of its traffic target to another node with `instar cluster configure`",
+			"copy the block of its traffic target to another node with `instar cluster configure DIR`",
 			"no other node carries route %s", route)...)
 	}
 	for i := range status.Addresses {
@@ -206,10 +206,10 @@ func (l *loss) ofCopies(service string, g *state.Replicated) []core.Risk {
 	})
 	switch {
 	case len(ages) == 0 && unknown >= 0:
-		return finding(core.SeverityCritical, "instar volume show "+g.Volumes[0].ID()+" says why",
+		return finding(core.SeverityCritical, "`instar volume show "+g.Volumes[0].ID()+"` says why",
 			"service %s has no current copy that answers: the age of the one on %s is unknown", service, l.Copies[unknown].Node)
 	case len(ages) == 0:
-		return finding(core.SeverityCritical, "instar volume show "+g.Volumes[0].ID()+" says why",
+		return finding(core.SeverityCritical, "`instar volume show "+g.Volumes[0].ID()+"` says why",
 			"service %s has no current copy of its volumes on a node that can run it", service)
 	case l.endsQuorum:
 		return finding(core.SeverityCritical, addVoters, "service %s would be down: a failover needs a quorum", service)

@@ -65,7 +65,7 @@ func savedBeside(v *state.View, service string) string {
 // copyRisks returns the copies that are not current, or missing.
 func copyRisks(v *state.View, g *state.Replicated) (out []core.Risk) {
 	var nodes []string
-	hint := "instar volume show " + g.Volumes[0].ID() + " says why"
+	hint := "`instar volume show " + g.Volumes[0].ID() + "` says why"
 	for _, replica := range g.Replicas(v) {
 		nodes = append(nodes, replica.Node)
 		switch replica.State {

@@ -91,13 +91,13 @@ func (f *Finder) blocking(v *state.View) []core.Risk {
 	var out []core.Risk
 	if since := f.AsOf(); !since.IsZero() {
 		out = append(out, risk(core.ProblemNoLeader, core.SeverityCritical,
-			"instar cluster status names the missing voters, and what to do",
+			"`instar cluster status` names the missing voters, and what to do",
 			"no leader since %s: no changes and no replacements, and this status is from then",
 			since.Format("2006-01-02 15:04:05 MST")))
 	}
 	if state.IsFrozen(v) {
 		out = append(out, risk(core.ProblemRecovery, core.SeverityCritical,
-			"instar recovery show lists what was found; then: instar recovery approve; "+core.WrongRestoreHint,
+			"`instar recovery show` lists what was found; then: instar recovery approve; "+core.WrongRestoreHint,
 			"the cluster was restored: no changes and no replacements until the recovery is approved"))
 	}
 	return out

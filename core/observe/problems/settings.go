@@ -29,7 +29,7 @@ func settingsRisks(v *state.View) (out []core.Risk) {
 		}
 		if settings.Edited {
 			out = append(out, nodeRisk(name, core.ProblemSettingsDiffer, core.SeverityNotice,
-				"check it there with `instard validate`, and restart instard; `instar cluster configure` does both",
+				"check it there with `instard validate`, and restart instard; `instar cluster configure DIR` does both",
 				"the configuration of %s was edited, and takes effect at the next start of instard", name))
 		}
 	}
@@ -104,7 +104,7 @@ func blockRisks(block string, nodes []core.NodeSettings) []core.Risk {
 		Code: core.ProblemSettingsDiffer, Severity: core.SeverityWarning, Subject: block,
 		Message: fmt.Sprintf("the settings of %s differ from those of %s: %s",
 			listSome(unlike), listSome(like), listSome(paths)),
-		Hint: "`instar node show " + unlike[0] + " -settings` shows them, and `instar cluster configure` changes them",
+		Hint: "`instar node show " + unlike[0] + " -settings` shows them, and `instar cluster configure DIR` changes them",
 	}}
 }
 

@@ -59,7 +59,7 @@ func (r Roles) Check(c identity.Caller, what string) error {
 	case c.Principal != identity.Anonymous:
 		return core.Errorf(core.CodeDenied, "%s has no role", c.Principal).
 			WithHint("root, the user that instard runs as and the members of the socket's group are administrators; " +
-				"other users need a token: instar login")
+				"other users need a token: instar login ADDRESS")
 	}
 	return core.Errorf(core.CodeDenied, "a token or a client certificate is required, and none was sent").
 		WithHint("instar login ADDRESS, or set INSTAR_TOKEN")
@@ -71,7 +71,8 @@ func (r Roles) errRole(c identity.Caller, what string) error {
 	const hint = "an administrator can give you a token: instar token create NAME"
 	switch {
 	case c.Via != "" && c.Role == core.AccessViewer:
-		return e.WithHint("local users of the worker %s are viewers: call a voter, or use a token (instar login)", c.Via)
+		return e.WithHint("local users of the worker %s are viewers: call a voter, or use a token (instar login ADDRESS)",
+			c.Via)
 	case r.permission != "":
 		return e.WithHint(hint+" -role %s -allow %s", c.Role, r.permission)
 	}

@@ -208,7 +208,7 @@ func (u commands) apiTokenRevoke(c *cli.Context, api *client.Client, name string
 		}
 	}
 	if len(found) == 0 {
-		return ui.Failed("no token named %q", name).WithHint("instar token list shows them")
+		return ui.Failed("no token named %q", name).WithHint("`instar token list` shows them")
 	}
 	for _, k := range found {
 		if k.Principal != found[0].Principal {

@@ -161,7 +161,7 @@ func (u commands) printVerified(path string, r *compliance.Result) {
 		warn("not compared: %s from a part of the log that a restore has discarded", english.Count(r.Lost, "checkpoint"))
 	}
 	if len(r.Unproven) > 0 {
-		warn("not compared: %s, because the report has no proof for them; instar report create -against adds the proofs",
+		warn("not compared: %s, because the report has no proof for them; `instar report create -against` adds the proofs",
 			english.Count(len(r.Unproven), "checkpoint"))
 	}
 }

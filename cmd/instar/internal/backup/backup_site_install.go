@@ -207,7 +207,7 @@ func (s *site) fetchDriver(ctx context.Context, dir nodesettings.Dir, d *savedDr
 	digest, err := dir.AddBinary(d.Kind, d.Name, content)
 	if err == nil && digest != d.SHA256 {
 		return ui.Failed("the driver %s in the backup has the digest %s, not %s", d.Name, digest, d.SHA256).
-			WithHint("the configuration is unchanged. Get the driver from its vendor: instar driver install")
+			WithHint("the configuration is unchanged. Get the driver from its vendor: instar driver install FILE")
 	}
 	return err
 }

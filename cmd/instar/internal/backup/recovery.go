@@ -208,7 +208,7 @@ var outcomes = map[core.Class]string{
 // printLeftToDo shows what an approval does not bring back.
 func (u commands) printLeftToDo(v *core.RecoveryView) {
 	for _, name := range v.LostSecrets {
-		u.Say("%s secret %s is lost: its key is missing. Use instar secret recover, or set it again\n",
+		u.Say("%s secret %s is lost: its key is missing. Use instar secret recover SNAPSHOT, or set it again\n",
 			u.Style.Bad("!"), name)
 	}
 	for _, name := range v.PausedSources {

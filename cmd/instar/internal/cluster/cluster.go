@@ -287,7 +287,7 @@ func (u commands) clusterCertificateCommand() *cli.Command {
 			"changes. Without NODE,\n" +
 			"the command renews that of the connected node. With -ca, the cluster gets a new CA and then new " +
 			"certificates. The old CA\n" +
-			"is trusted until its last certificate is replaced; instar cluster status shows the progress. Users must " +
+			"is trusted until its last certificate is replaced; `instar cluster status` shows the progress. Users must " +
 			"log in again.",
 		Flags: append(follow.WaitFlags("it is issued; with -ca, on a node: until the old CA is not trusted any more"),
 			&cli.BoolFlag{Name: "ca", Usage: "replace the CA and all certificates"}, ui.ReasonFlag()),
@@ -312,7 +312,7 @@ func (u commands) certificateRenew(c *cli.Context, api *client.Client) error {
 				if err != nil || !status.ReplacingCA {
 					return "", err
 				}
-				return "the old CA is still trusted; instar cluster status says why", nil
+				return "the old CA is still trusted; `instar cluster status` says why", nil
 			},
 		}.Follow(u.UI, c, a)
 	}

@@ -67,5 +67,5 @@ func (u commands) awaitServed(ctx context.Context, c *cli.Context, api *client.C
 		}
 		last = missing
 	}
-	return ui.StoppedWaiting("stopped waiting; %v", last).WithHint("drain no other node yet; instar status shows why")
+	return ui.StoppedWaiting("stopped waiting; %v", last).WithHint("drain no other node yet; `instar status` shows why")
 }

@@ -73,14 +73,15 @@ func (s Contexts) Load(name string) (Login, error) {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return out, ui.Usage("no context named %q", name).
-			WithHint("instar context list shows them, instar login ADDRESS makes one")
+			WithHint("`instar context list` shows them, `instar login ADDRESS` makes one")
 	}
 	if err != nil {
 		return out, fmt.Errorf("context %s: %w", name, err)
 	}
 	if info.Mode().Perm()&0o077 != 0 {
 		return out, ui.Failed("%s can be read by other accounts", path).
-			WithHint("if you trust them: chmod 600 %s; otherwise revoke its token (instar token revoke) and log in again", path)
+			WithHint("if you trust them: chmod 600 %s; otherwise revoke its token (instar token revoke NAME) and log in again",
+				path)
 	}
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -156,7 +157,7 @@ func (s Contexts) Remove(name string) error {
 		}
 	}
 	if err := os.Remove(path); errors.Is(err, fs.ErrNotExist) {
-		return ui.Usage("no context named %q", name).WithHint("instar context list shows them")
+		return ui.Usage("no context named %q", name).WithHint("`instar context list` shows them")
 	} else if err != nil {
 		return fmt.Errorf("context %s: %w", name, err)
 	}

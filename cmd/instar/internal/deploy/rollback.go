@@ -42,7 +42,7 @@ func (u commands) rollbackCommand() *cli.Command {
 
 func (u commands) rollback(c *cli.Context, api *client.Client, name string) error {
 	if to := c.Int("to"); to < 0 || to == 0 && c.IsSet("to") {
-		return ui.Usage("-to %d is not a revision number", to).WithHint("instar service history %s lists them", name)
+		return ui.Usage("-to %d is not a revision number", to).WithHint("`instar service history %s` lists them", name)
 	}
 	if c.Bool("restore-data") {
 		return u.rollbackWithData(c, api, name)

@@ -61,7 +61,7 @@ func oneRollout(do func(c *cli.Context, api *client.Client, id string) error) cl
 		}
 		if !rolloutID.MatchString(id) {
 			return ui.Usage("%q is not the id of a rollout", id).
-				WithHint("an id is SERVICE/NUMBER, for example shop/3; instar rollout list shows them")
+				WithHint("an id is SERVICE/NUMBER, for example shop/3; `instar rollout list` shows them")
 		}
 		return do(c, api, id)
 	})

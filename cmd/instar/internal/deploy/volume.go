@@ -112,7 +112,7 @@ func parseVolumeID(id string) (service, name string, err error) {
 	service, name, ok := strings.Cut(id, "/")
 	if !ok || service == "" || name == "" {
 		return "", "", ui.Usage("%q is not the id of a volume", id).
-			WithHint("an id is SERVICE/VOLUME, for example redis/data; instar volume list shows them")
+			WithHint("an id is SERVICE/VOLUME, for example redis/data; `instar volume list` shows them")
 	}
 	return service, name, nil
 }

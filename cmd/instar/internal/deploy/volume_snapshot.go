@@ -68,7 +68,7 @@ func volumesOf(arg string) (service string, names []string, err error) {
 	service, name, one := strings.Cut(arg, "/")
 	if service == "" || one && name == "" {
 		return "", nil, ui.Usage("%q is neither a service nor a volume: write SERVICE or SERVICE/VOLUME", arg).
-			WithHint("instar volume list shows those there are")
+			WithHint("`instar volume list` shows those there are")
 	}
 	if one {
 		names = []string{name}

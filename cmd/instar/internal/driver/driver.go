@@ -106,7 +106,7 @@ func (u commands) named(ctx context.Context, c *cli.Context) (declaration.Driver
 	}
 	if len(out) == 0 {
 		return nil, core.Errorf(core.CodeNotFound, "no node has a driver %q", name).
-			WithHint("instar driver list shows the available drivers, and instar status why the driver of a target does not run")
+			WithHint("`instar driver list` shows the drivers, and `instar status` why the driver of a target does not run")
 	}
 	return out, nil
 }

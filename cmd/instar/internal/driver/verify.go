@@ -344,7 +344,7 @@ func readVerifyOptions(c *cli.Context, path string) error {
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		if !known[name] {
 			return ui.Usage("-%s %s: unknown flag -%s", optionsFlag, path, name).
-				WithHint("instar driver verify -h lists the flags")
+				WithHint("`instar driver verify -h` lists the flags")
 		}
 		if c.IsSet(name) {
 			continue

@@ -95,7 +95,7 @@ func UntilReady(u *ui.UI, c *cli.Context, api *client.Client, timeout time.Durat
 			}
 			return 0, ui.StoppedWaiting("the node is a member, but is not ready after %s: it waits for %s",
 				timeout, health.Waiting).
-				WithHint("it continues in the background; see instar cluster status and the log of instard")
+				WithHint("it continues in the background; see `instar cluster status` and the log of instard")
 		}
 	}
 }

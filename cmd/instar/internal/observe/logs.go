@@ -100,7 +100,7 @@ func (r *logReader) read(name string) error {
 		return err
 	case !isService && len(ended.Instances) == 0:
 		return core.Errorf(core.CodeNotFound, "%q is neither an instance nor a service", name).
-			WithHint("instar instance list shows both")
+			WithHint("`instar instance list` shows both")
 	}
 	return r.printEnded(name, ended)
 }

@@ -76,7 +76,7 @@ func (u commands) recoverCommand() *cli.Command {
 			}
 			if sealed == nil || len(sealed.Sealed) == 0 {
 				return ui.Failed("%s contains no keys of secrets", path).
-					WithHint("set the secrets again; instar secret list shows them")
+					WithHint("set the secrets again; `instar secret list` shows them")
 			}
 			keys, err := snapshot.Unseal(sealed)
 			if err != nil {

@@ -203,5 +203,5 @@ func errDestroyedValues(replaced []core.ReplacedValue) error {
 	}
 	return core.Errorf(core.CodeConflict, "values of secrets have been destroyed since: %s", strings.Join(parts, "; ")).
 		WithObject(core.KindSecret, replaced[0].Secret).
-		WithHint("`instar checkpoint restore` offers the current values instead; in the API, set current_secrets")
+		WithHint("`instar checkpoint restore NAME` offers the current values instead; in the API, set current_secrets")
 }

@@ -73,7 +73,7 @@ func checkApprovable(r state.Reader, opts core.ApproveRequest) error {
 	recovery, ok := state.Recoveries.Get(r, core.RecoveryObject)
 	if !ok {
 		return core.Errorf(core.CodeConflict, "no recovery to approve").
-			WithHint("one begins with a restore: instar snapshot restore")
+			WithHint("one begins with a restore: instar snapshot restore FILE")
 	}
 	if !recovery.Approved.IsZero() {
 		return core.Errorf(core.CodeConflict, "the recovery has been approved by %s at %s",

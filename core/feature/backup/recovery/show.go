@@ -21,7 +21,7 @@ func Show(r state.Reader) (core.RecoveryView, error) {
 	}
 	if err != nil {
 		return core.RecoveryView{}, core.Errorf(core.CodeNotFound, "no recovery is in progress").
-			WithHint("one begins with a restore: instar snapshot restore")
+			WithHint("one begins with a restore: instar snapshot restore FILE")
 	}
 	v := core.RecoveryView{
 		Recovery: recovery, Silent: Unreported(r), Classes: map[core.Class]int{}, PausedSources: findings.PausedSources(r),

@@ -148,7 +148,7 @@ func checkCanEnd(r state.Reader, inst *core.Instance) error {
 func checkMayInterrupt(r state.Reader, inst *core.Instance) error {
 	if inst.Run != "" {
 		return core.Errorf(core.CodeConflict, "task %s uses the data", inst.Run).
-			WithHint("wait for its end, or cancel it with `instar task cancel`")
+			WithHint("wait for its end, or cancel it with `instar task cancel SERVICE TASK`")
 	}
 
 	// A rollback may need the earlier data.

@@ -80,7 +80,7 @@ func describeUnsaved(b *core.Backup) (text string) {
 	}
 
 	if len(needs) > most {
-		text += "; instar cluster check names " + english.Count(len(needs)-most, "more thing") + " like that"
+		text += "; `instar cluster check` names " + english.Count(len(needs)-most, "more thing") + " like that"
 	}
 	return text
 }

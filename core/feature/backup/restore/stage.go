@@ -59,7 +59,7 @@ func Stage(ctx context.Context, dataDir, address string, meta core.Meta, rebuild
 func Keep(d *datadir.Dir, file io.Reader, meta core.Meta, rebuild bool) (*Staged, error) {
 	if d.HasStore() {
 		return nil, core.Errorf(core.CodeConflict, "%s has a state already", d.Path()).
-			WithHint("a running cluster is restored by its leader: instar snapshot restore; a machine that begins " +
+			WithHint("a running cluster is restored by its leader: instar snapshot restore FILE; a machine that begins " +
 				"anew needs an empty data directory")
 	}
 	if err := os.MkdirAll(d.File(stageDir), 0o700); err != nil {

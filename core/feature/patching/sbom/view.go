@@ -102,7 +102,7 @@ func findArtifact(r state.Reader, name string, revision int) (driver string, art
 	case 0:
 		return "", core.Artifact{}, core.Errorf(core.CodeNotFound,
 			"%q is neither a service nor an artifact of one, nor a node", name).
-			WithHint("instar sbom list shows them; an artifact that is not deployed yet is named by its driver and " +
+			WithHint("`instar sbom list` shows them; an artifact that is not deployed yet is named by its driver and " +
 				"digest: docker@sha256:…")
 	}
 	return "", core.Artifact{}, core.Errorf(core.CodeInvalid, "%q is the beginning of %d digests", name, len(found)).

@@ -100,7 +100,7 @@ func (r *configurer) findMachines(ctx context.Context) ([]*machine, error) {
 
 func (r *configurer) lockNode(ctx context.Context, m *machine) (*nodeChange, error) {
 	if m.version == "" {
-		return nil, fmt.Errorf("%s: instar is not installed; instar cluster up adds a machine", m.destination)
+		return nil, fmt.Errorf("%s: instar is not installed; `instar cluster up` adds a machine", m.destination)
 	}
 	if err := r.shell.Lock(m.destination, "/run/instar-configure.lock"); err != nil {
 		return nil, err
@@ -180,7 +180,7 @@ func (r *configurer) readCluster(ctx context.Context, machines []*machine) (err 
 	for _, n := range r.nodes {
 		member := memberOf(r.status, n.Name)
 		if n.membership == nil || member == nil {
-			return fmt.Errorf("%s is not a member of the cluster; instar cluster up adds it", n.destination)
+			return fmt.Errorf("%s is not a member of the cluster; `instar cluster up` adds it", n.destination)
 		}
 		n.IsVoter = member.Member.Role == core.RoleVoter
 	}

@@ -88,7 +88,7 @@ func (s *session) printUpPlan(plan *upPlan) {
 		s.Say("%s   %s at %s   ssh %s\n", s.Style.Bold(n.Node), n.Role, n.Address, n.SSH)
 		offer := n.machine.offer
 		if offer != nil && offer.version != offer.installed && !slices.Contains(n.Steps, stepInstall) {
-			s.Say("    keeps version %s; instar cluster upgrade changes it\n", n.machine.version)
+			s.Say("    keeps version %s; `instar cluster upgrade` changes it\n", n.machine.version)
 		}
 		for _, step := range n.Steps {
 			s.Say("  + %s\n", n.describe(step))

@@ -52,7 +52,7 @@ func restartRank(status *core.ClusterStatus, m *machine) int {
 func checkUpgradable(status *core.ClusterStatus, m *machine) error {
 	switch err := m.offer.check(); {
 	case m.membership == nil || memberOf(status, m.name) == nil:
-		return errors.New("it is not a member of the cluster; instar cluster up adds it")
+		return errors.New("it is not a member of the cluster; `instar cluster up` adds it")
 	case err != nil:
 		return err
 	case m.offer.installed == "":

@@ -37,7 +37,7 @@ func (s *session) awaitServices(ctx context.Context, m *machine, served follow.S
 		}
 
 		if err := served.Check(services); err != nil {
-			since, last = time.Now(), fmt.Errorf("%w; instar status shows why", err)
+			since, last = time.Now(), fmt.Errorf("%w; `instar status` shows why", err)
 		}
 		if time.Since(since) < needed {
 			return last

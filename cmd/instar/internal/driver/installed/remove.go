@@ -51,5 +51,5 @@ func (m Machine) named(name string, content lockfile.Content) (string, error) {
 			return "", e.WithHint("%s came with instard or was accepted with instard lock: delete its file", file)
 		}
 	}
-	return "", e.WithHint("instar driver list -installed shows the installed drivers")
+	return "", e.WithHint("`instar driver list -installed` shows the installed drivers")
 }

@@ -96,7 +96,7 @@ func (u Use) refuse(kind core.DriverKind, driver string) error {
 	e := core.Errorf(core.CodeConflict, "the %s driver %s is in use by %s", kind, driver, strings.Join(by, " and "))
 	if len(instances) > 0 {
 		return e.WithHint(
-			"delete or move its services, and remove its target with `instar cluster configure`; or use -force")
+			"delete or move its services, and remove its target with `instar cluster configure DIR`; or use -force")
 	}
-	return e.WithHint("remove its target from the configuration with `instar cluster configure`; or use -force")
+	return e.WithHint("remove its target from the configuration with `instar cluster configure DIR`; or use -force")
 }
