@@ -18,7 +18,7 @@ import (
 const localSSH = `#!/bin/sh
 printf '%s\n' "$*" >>"$HOME/arguments"
 while [ "$1" != -- ]; do shift; done
-root=$HOME/${2#ops@}
+export root=$HOME/${2#ops@}
 [ -d "$root" ] || { echo "ssh: no route to $2" >&2; exit 255; }
 exec sh -c "$(printf %s "$3" | sed "s|/etc/instar|$root|g; s|/run/|$root/|g")"
 `
@@ -90,4 +90,6 @@ func TestClusterUpJoinsAndLogsIn(t *testing.T) {
 	if strings.Contains(arguments, "instarjoin_") || strings.Contains(arguments, secret) {
 		t.Error("a token is in the arguments of ssh")
 	}
+
+	planWithFetchedPackages(t, home, run)
 }

@@ -5,6 +5,12 @@ import "runtime/debug"
 
 const sdk = "github.com/instarhq/instar/sdk"
 
+// `make dist` stamps these into the client. They are empty in any other build.
+var (
+	Releases   string // the address at which its folder is served
+	ReleaseKey string // the public OpenPGP key that has signed it, in base64
+)
+
 // Version is what a release has stamped into the program, or else the version that `go install` took it from, or that
 // of the checkout.
 func Version(stamped string) string {

@@ -22,15 +22,19 @@ func Commands(u *ui.UI) []*cli.Command {
 		&cli.BoolFlag{Name: "plan", Usage: "only show what would be done"}, ui.YesFlag(),
 		&cli.DurationFlag{Name: "timeout", Value: 5 * time.Minute, Usage: "how long to wait for each node"},
 	}
+	common = append(releaseFlags(), common...)
 	return []*cli.Command{
 		{
 			Name: "up", Usage: "set up a cluster over ssh, or add machines to it, and log in", ArgsUsage: "[USER@]MACHINE…",
-			Description: "Example:\n  instar cluster up -package instar.deb ops@n1 n2 n3\n\n" +
+			Description: "Example:\n  instar cluster up ops@n1 n2 n3\n\n" +
 				"Shows a plan, and then does what is missing. Repeat the command to continue after an interruption. " +
 				"To add a machine, list\nit with a voter. The first user is the default for the other machines; " +
 				"it must be root, or have sudo without a password.",
 			Flags: append([]cli.Flag{
-				&cli.StringFlag{Name: "package", Usage: "the Debian or RPM `FILE` for machines without instar"},
+				&cli.StringFlag{
+					Name:  "package",
+					Usage: "the Debian or RPM `FILE` for machines without instar (default: fetch the version of this client)",
+				},
 				&cli.StringFlag{
 					Name: "network", Usage: "the `CIDR` in which the nodes reach each other (default: the addresses that ssh uses)",
 				},
@@ -46,8 +50,9 @@ func Commands(u *ui.UI) []*cli.Command {
 		},
 		{
 			Name: "upgrade", Usage: "install a package on one node after the other, over ssh",
-			ArgsUsage: "PACKAGE [[USER@]MACHINE…]",
-			Description: "Example:\n  instar cluster upgrade instar.deb\n\n" +
+			ArgsUsage: "[PACKAGE] [[USER@]MACHINE…]",
+			Description: "Example:\n  instar cluster upgrade\n  instar cluster upgrade instar.deb ops@n1 n2\n\n" +
+				"Without a package, it fetches the version of this client for each machine, and checks its signature.\n" +
 				"Upgrades the workers, the followers, and then the leader. Instances and traffic keep running. " +
 				"It stops at the first failure;\nrepeat the command to continue. " +
 				"Without machines, it uses those that instar cluster up has saved in the context.",
@@ -64,12 +69,15 @@ type session struct {
 	shell *remote.Shell
 	file  *packageFile // nil: none was given
 
+	fetched   map[string]*packageFile // by destination, if none was given
+	temporary []string                // their files
+
 	binaries []binary // of drivers
 }
 
 func action(u *ui.UI, do func(*session, context.Context) error) cli.ActionFunc {
 	return func(c *cli.Context) error {
-		if c.NArg() == 0 && !c.Bool("undo") {
+		if c.NArg() == 0 && !c.Bool("undo") && c.Command.Name != "upgrade" {
 			return ui.Usage("expected %s", c.Command.ArgsUsage)
 		}
 		if c.Duration("timeout") <= 0 {
@@ -80,7 +88,10 @@ func action(u *ui.UI, do func(*session, context.Context) error) cli.ActionFunc {
 			return err
 		}
 		defer shell.Close()
-		return do(&session{UI: u, c: c, shell: shell}, c.Context)
+
+		s := &session{UI: u, c: c, shell: shell, fetched: map[string]*packageFile{}}
+		defer s.removeFetched()
+		return do(s, c.Context)
 	}
 }
 

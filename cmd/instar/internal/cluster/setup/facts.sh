@@ -14,6 +14,17 @@ echo "version $(instard version 2>/dev/null | cut -d ' ' -f 2)"
 echo "service $(systemctl is-active instard 2>/dev/null)"
 echo "dpkg $(dpkg-query -W -f '${db:Status-Status}' instar 2>/dev/null)"
 
+# A machine can have both managers. The one that has installed instar counts, or else that of the system.
+if dpkg-query -S /usr/bin/instard >/dev/null 2>&1; then
+  echo "format deb"
+elif [ -e /usr/bin/instard ] && rpm -q instar >/dev/null 2>&1; then
+  echo "format rpm"
+elif dpkg-query -s dpkg >/dev/null 2>&1; then
+  echo "format deb"
+elif command -v rpm >/dev/null; then
+  echo "format rpm"
+fi
+
 lacks=
 want() { PATH=$PATH:/usr/sbin:/sbin command -v "$1" >/dev/null || lacks="$lacks ${2:-$1}"; } # PROGRAM [PACKAGE]
 want rsync

@@ -12,7 +12,8 @@ fi
 
 case $1 in
   deb) set -- env DEBIAN_FRONTEND=noninteractive dpkg --force-confold -i ;;
-  rpm) set -- rpm -U --replacepkgs --oldpackage ;;
+  # rpm 6 wants a signature by a key that it knows. The client has checked the signature, or the operator has chosen the file.
+  rpm) set -- rpm -U --nosignature --replacepkgs --oldpackage ;;
 esac
 # With its output in a file, the installation also completes if the connection ends.
 if ! flock -o /run/instar-setup.lock "$@" "$file" >"$folder/log" 2>&1; then

@@ -32,6 +32,7 @@ type machine struct {
 	destination string // for ssh
 	name        string // of its node
 	processor   string // as uname prints it
+	format      string // of its packages: deb or rpm
 	hasSystemd  bool
 	hasDocker   bool
 	clock       time.Duration // how far it is ahead of this machine's
@@ -62,6 +63,11 @@ type membership struct {
 // isVoter reports whether root on the machine is an administrator of a cluster.
 func (m *machine) isVoter() bool { return m.membership != nil && m.membership.Role != core.RoleWorker }
 
+// hasInstar reports whether up leaves the package of the machine alone.
+func (m *machine) hasInstar() bool {
+	return m.version != "" && (!m.isIncomplete || m.membership != nil)
+}
+
 // inspectAll returns the machines that answer, and the errors of the others.
 func (s *session) inspectAll(ctx context.Context, destinations []string) (all []*machine, failures error) {
 	for _, destination := range destinations {
@@ -76,8 +82,8 @@ func (s *session) inspectAll(ctx context.Context, destinations []string) (all []
 
 func (s *session) inspect(ctx context.Context, destination string) (*machine, error) {
 	script := remote.Script{Title: "inspect the machine", Text: factsScript}
-	if s.file != nil {
-		script.Args, script.Input = []string{s.file.format}, bytes.NewReader(s.file.head)
+	if file := s.packageFor(destination); file != nil {
+		script.Args, script.Input = []string{file.format}, bytes.NewReader(file.head)
 	}
 	out, err := s.shell.Run(ctx, destination, script)
 	if err != nil {
@@ -110,7 +116,7 @@ func parseFacts(out string) map[string]string {
 func (m *machine) readSystem(facts map[string]string) error {
 	m.hasSystemd, m.hasDocker, m.isEdited = facts["systemd"] != "", facts["docker"] != "", facts["edited"] != ""
 	m.version, m.isRunning = facts["version"], facts["service"] == "active"
-	m.processor, m.lacks = facts["machine"], strings.Fields(facts["lacks"])
+	m.processor, m.format, m.lacks = facts["machine"], facts["format"], strings.Fields(facts["lacks"])
 	m.isIncomplete = slices.Contains([]string{"half-installed", "unpacked", "half-configured"}, facts["dpkg"])
 	if words := strings.Fields(facts["connection"]); len(words) == 4 {
 		ip, _ := netip.ParseAddr(words[2]) // without one, the plan asks for -network

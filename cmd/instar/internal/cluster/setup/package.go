@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -29,6 +30,15 @@ type packageFile struct {
 	format string // deb or rpm
 	head   []byte
 	sha256 string
+}
+
+// isPackage tells the file of a package from the name of a machine, also if the file is missing.
+func isPackage(argument string) bool {
+	if info, err := os.Stat(argument); err == nil && !info.IsDir() {
+		return true
+	}
+	isPath := strings.Contains(argument, "/") && !strings.HasPrefix(argument, "ssh://")
+	return isPath || strings.HasSuffix(argument, ".deb") || strings.HasSuffix(argument, ".rpm")
 }
 
 func readPackage(path string) (*packageFile, error) {
@@ -112,7 +122,8 @@ func repeatWhileLocked(ctx context.Context, run func() (string, error), announce
 }
 
 func (s *session) installOnce(ctx context.Context, m *machine) (string, error) {
-	file, err := os.Open(s.file.path)
+	p := s.packageFor(m.destination)
+	file, err := os.Open(p.path)
 	if err != nil {
 		return "", fmt.Errorf("read the package: %w", err)
 	}
@@ -120,6 +131,6 @@ func (s *session) installOnce(ctx context.Context, m *machine) (string, error) {
 
 	defer s.Waiting("the installation on " + m.name)()
 	return s.shell.Run(ctx, m.destination, remote.Script{
-		Title: "install the package", Text: installScript, Args: []string{s.file.format, s.file.sha256}, Input: file,
+		Title: "install the package", Text: installScript, Args: []string{p.format, p.sha256}, Input: file,
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 func TestInstallationWaitsForTheLockOfDpkg(t *testing.T) {
@@ -49,5 +50,26 @@ func TestInstallationWaitsForTheLockOfDpkg(t *testing.T) {
 	must(repeatWhileLocked(t.Context(), run, func() { hasWaited = lock.Close() == nil }))
 	if _, err := os.Stat(filepath.Join(dir, "root/installed")); err != nil || !hasWaited {
 		t.Errorf("has waited: %t; %v", hasWaited, err)
+	}
+}
+
+// rpm 6 has this level of verification by default.
+func TestInstallationWhereRPMDemandsSignatures(t *testing.T) {
+	soak.Only(t)
+	need.Root(t)
+	need.Program(t, "rpmbuild")
+
+	dir := t.TempDir()
+	strict := "rpm --root " + dir + "/root -D '_pkgverify_level all' "
+	script := strings.NewReplacer("/var/tmp", dir, "/run", dir, "-- rpm ", "-- "+strict).Replace(installScript)
+	cmd := exec.Command("sh", "-ec", `
+		printf 'Name: probe\nVersion: 1\nRelease: 1\nSummary: s\nLicense: l\n%%description\n%%files\n' >p.spec
+		rpmbuild -D "_topdir $PWD" -bb p.spec; mv RPMS/*/*.rpm p.rpm
+		`+strict+`-U p.rpm 2>&1 | grep 'no signature'
+		sh -ec "$0" sh rpm "$(sha256sum <p.rpm | cut -c 1-64)" <p.rpm
+		`+strict+`-q probe`, script)
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), "LC_ALL=C", "HOME="+dir)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
 	}
 }

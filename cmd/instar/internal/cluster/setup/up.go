@@ -67,6 +67,11 @@ func (s *session) planUp(ctx context.Context) (*upPlan, error) {
 	if err != nil {
 		return nil, withHint(err, nothingChanged)
 	}
+	bare := slices.DeleteFunc(slices.Clone(machines), (*machine).hasInstar)
+	if err := s.fetchPackages(ctx, bare, "add -package FILE"); err != nil {
+		return nil, err
+	}
+
 	planner.status, _ = s.clusterStatus(ctx, machines) // the planner refuses what needs a status
 	plan, err := planner.plan(machines)
 	if err != nil {

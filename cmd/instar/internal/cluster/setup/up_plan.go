@@ -124,7 +124,7 @@ func (p *upPlanner) planNode(m *machine) (n nodePlan, err error) {
 	if err != nil {
 		return n, err
 	}
-	if m.version == "" || m.isIncomplete && m.membership == nil {
+	if !m.hasInstar() {
 		if err := m.offer.check(); err != nil {
 			return n, err
 		}

@@ -25,14 +25,23 @@ type upgradeResult struct {
 }
 
 func (s *session) upgrade(ctx context.Context) (err error) {
-	s.file, err = readPackage(s.c.Args().First())
+	listed := s.c.Args().Slice()
+	if isPackage(s.c.Args().First()) {
+		s.file, err = readPackage(listed[0])
+		if err != nil {
+			return err
+		}
+		listed = listed[1:]
+	}
+
+	machines, status, err := s.findMembers(ctx, listed)
 	if err != nil {
 		return err
 	}
-	machines, status, err := s.findMembers(ctx)
-	if err != nil {
+	if err := s.fetchPackages(ctx, machines, "instar cluster upgrade PACKAGE"); err != nil {
 		return err
 	}
+
 	pending, err := planUpgrade(status, machines)
 	if err == nil {
 		err = s.checkUpgraded(ctx, machines, pending)
@@ -83,11 +92,11 @@ func unlisted(status *core.ClusterStatus, machines []*machine) (names []string) 
 }
 
 // findMembers inspects the machines of the command line, or else all members.
-func (s *session) findMembers(ctx context.Context) ([]*machine, *core.ClusterStatus, error) {
-	if s.c.NArg() == 1 {
-		return s.findSavedMembers(ctx, "list the machines: instar cluster upgrade PACKAGE")
+func (s *session) findMembers(ctx context.Context, listed []string) ([]*machine, *core.ClusterStatus, error) {
+	if len(listed) == 0 {
+		return s.findSavedMembers(ctx, strings.TrimSpace("list the machines: instar cluster upgrade "+s.c.Args().First()))
 	}
-	destinations, err := remote.Destinations(s.c.Args().Tail())
+	destinations, err := remote.Destinations(listed)
 	if err != nil {
 		return nil, nil, err
 	}
