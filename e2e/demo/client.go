@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -24,7 +25,7 @@ func (s *stage) instar(ctx context.Context, args ...string) (int, error) {
 	s.say("$ instar %s", strings.Join(args, " "))
 	cmd := exec.CommandContext(ctx, s.node.Binary("instar"), args...)
 	cmd.Env = s.node.Environment()
-	cmd.Dir = s.repository
+	cmd.Dir = cmp.Or(s.project, s.repository)
 	reader, writer := io.Pipe()
 	cmd.Stdout, cmd.Stderr = writer, writer
 	shown := make(chan struct{})

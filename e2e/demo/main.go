@@ -1,8 +1,8 @@
-// Command demo is the program of `make demo`. It runs the real binaries and replaces an application under load, rolls
-// it back, breaks it in typical ways, and checks all responses.
+// Command demo is the program of `make demo`. It runs the real binaries through the five use cases under load, and
+// checks all responses. The exit code is 0 only if customers noticed nothing.
 //
-// It prints each step, and a table at the end, and writes the results as JSON. The exit code is 0 only if customers
-// noticed nothing. With -patching, it is the program of `make demo-patching`, with other scenes.
+// With -full, it also breaks the application in typical ways, prints a table at the end, and writes the results as
+// JSON. With -patching, it is the program of `make demo-patching`.
 package main
 
 import (
@@ -20,15 +20,19 @@ func main() {
 	bin := flag.String("bin", "build/bin", "folder with the binaries")
 	out := flag.String("out", "build/demo.json", "file for the figures")
 	patched := flag.Bool("patching", false, "tell the story of a vulnerable package instead, which has no figures")
+	full := flag.Bool("full", false, "tell the long story, with figures")
 	keep := flag.Bool("keep", false, "keep the cluster running at the end, with its console, until Ctrl-C")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	scenes := story
-	if *patched {
+	scenes := useCases
+	switch {
+	case *patched:
 		scenes = patching
+	case *full:
+		scenes = story
 	}
 	err := perform(ctx, *bin, targets, scenes, func(s *stage) (err error) {
-		if !*patched {
+		if *full && !*patched {
 			err = s.conclude(ctx, *out)
 		}
 		if *keep {

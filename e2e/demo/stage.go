@@ -16,6 +16,7 @@ import (
 type stage struct {
 	repository string
 	dir        string // contains all files; removed at the end
+	project    string // where the operator types; empty: in the repository
 	cluster    *node.Cluster
 	node       *node.Node // the node that the operator uses
 	shop       string     // the address for customers
