@@ -1,5 +1,4 @@
-# Releases: archives, Debian and RPM packages, checksums. `make release-snapshot` builds them from the
-# working tree without any network; `make lint` checks this file.
+# The programs, archives and packages of a release. packaging/build runs it, and `make lint` checks it.
 version: 2
 project_name: instar
 
@@ -19,6 +18,10 @@ builds:
     main: ./cmd/instar
     binary: instar
     goos: [linux, darwin]
+    ldflags: # where the client finds the packages of its version, and who signs them
+      - -s -w -X main.version={{ .Version }}
+      - -X github.com/instarhq/instar/cmd/internal/build.Releases={{ envOrDefault "STAMPED_RELEASES" "" }}
+      - -X github.com/instarhq/instar/cmd/internal/build.ReleaseKey={{ envOrDefault "STAMPED_KEY" "" }}
   - <<: *go
     id: instar-compute-process
     main: ./cmd/instar-compute-process
@@ -253,21 +256,14 @@ nfpms:
 # What is in each archive, as CycloneDX: the scanner that was just built reads it. Commands run in dist/.
 sboms:
   - documents: ["{{ .ArtifactName }}.cdx.json"]
-    cmd: ../packaging/sbom
+    cmd: sbom # packaging/build puts its folder into the PATH
     args: ["$artifact", "$document"]
 
 checksum:
   name_template: checksums.txt
 
-# The signature of the checksums covers all else. The Makefile leaves it out when there is no key.
-signs:
-  - artifacts: checksum
-    cmd: ssh-keygen
-    args: ["-q", "-Y", "sign", "-n", "file", "-f", "{{ .Env.INSTAR_SIGNING_KEY }}", "$artifact"]
-
 snapshot:
-  # With the time, dpkg and rpm know which of two commits is the newer one.
-  version_template: "{{ incpatch .Version }}-git.{{ .CommitTimestamp }}.g{{ .ShortCommit }}"
+  version_template: "{{ .Env.INSTAR_VERSION }}" # of packaging/version
 
 changelog:
   disable: true # CHANGELOG.md is written by hand
@@ -276,4 +272,4 @@ release:
   github:
     owner: instarhq
     name: instar
-  draft: true
+  disable: true # a web server has the releases

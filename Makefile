@@ -1,6 +1,6 @@
 # instar. `make help` lists what there is.
 
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
+VERSION ?= $(or $(shell packaging/version),$(error the checkout has no version))
 GO      ?= go
 # All programs are linked without data for debuggers. The compiler needs a seventh less time if it writes none.
 NO_DWARF = -gcflags=all=-dwarf=false
@@ -16,7 +16,7 @@ GOBENCH  = CGO_ENABLED=0 $(SCRATCH) $(GO) test -trimpath -run '^$$'
 TOUR     = $(addprefix ./cmd/,instard instar instar-compute-process instar-traffic-proxy instar-traffic-relay)
 
 .DEFAULT_GOAL := build
-.PHONY: help build scanner programs shop tour demo demo-disaster demo-patching test test-changed soak lint proto proto-released screenshots generate chaos simulate release release-snapshot package require-sdk tidy clean bench-fleet bench-haproxy bench-metrics bench-policy benchmarks-short
+.PHONY: help build scanner programs shop tour demo demo-disaster demo-patching test test-changed soak lint proto proto-released screenshots generate chaos simulate dist site release-snapshot package require-sdk tidy clean bench-fleet bench-haproxy bench-metrics bench-policy benchmarks-short
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z%-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -43,10 +43,10 @@ tour: ## only the programs of the tour into build/tour, without S3 and Azure, an
 	@GO=$(GO) e2e/demo/compile build/tour $(VERSION) $(TOUR)
 	@$(MAKE) --no-print-directory shop
 
-demo: ## replaces the shop under load, tells the story, writes build/demo.json; KEEP=1 keeps the cluster running
+demo: ## the five use cases under load; FULL=1 tells the long story, and writes build/demo.json; KEEP=1 keeps the cluster running
 	@GO=$(GO) e2e/demo/compile build/tour $(VERSION) $(TOUR) ./e2e/demo
 	@$(MAKE) --no-print-directory shop
-	@$(SCRATCH) build/tour/demo -bin build/tour $(if $(KEEP),-keep)
+	@$(SCRATCH) build/tour/demo -bin build/tour $(if $(FULL),-full) $(if $(KEEP),-keep)
 
 # Its files are on a disk: on tmpfs, each round of a copy reads all files while the database is frozen.
 demo-disaster: ## a compose project loses two machines and then its site; compares the losses with the predictions; needs root
@@ -137,20 +137,18 @@ simulate: $(if $(AGAINST),,programs) ## a random operator: DURATION=10m, SEED=N 
 	@bin=$(if $(AGAINST),$$(GO=$(GO) e2e/simulate/against "$(AGAINST)"),build/bin) && \
 	  $(RUN) ./e2e/simulate/run -bin "$$bin" $(if $(AGAINST),,-source "$(CURDIR)") -duration $(DURATION) -seed $(SEED) -replay "$(REPLAY)" $(FLAGS)
 
-# Releases are signed if INSTAR_SIGNING_KEY names the file of an SSH key.
-UNSIGNED = $(if $(INSTAR_SIGNING_KEY),,--skip sign)
+site: ## the manual as a web site with a search, into build/site
+	packaging/site/build build/site
 
-release: ## publishes the version that is tagged, as a draft, signed with the key that INSTAR_SIGNING_KEY names
-	@test -n "$(INSTAR_SIGNING_KEY)" || { echo "release: set INSTAR_SIGNING_KEY to the file of the maintainers' SSH key" >&2; exit 2; }
-	"$$(.ci/tool goreleaser)" release --clean
+# PLATFORMS="linux/amd64 darwin/arm64" and PROGRAMS="instar instard" narrow the next three. All of them take an hour on two cores.
+dist: ## what a web server needs for a release, into dist/; needs INSTAR_SIGNING_KEY and INSTAR_RELEASES; PLATFORMS=linux/amd64 builds less
+	packaging/dist $(VERSION) $(DIST)
 
-release-snapshot: ## archives and packages of the working tree into dist/
-	packaging/with-remote "$$(.ci/tool goreleaser)" release --snapshot --clean $(UNSIGNED)
+release-snapshot: ## unsigned archives and packages of the working tree into dist/
+	packaging/build $(VERSION) dist
 
 package: ## Debian and RPM packages for this machine's processor alone, into dist/
-	@mkdir -p build
-	@sed 's/goarch: .*/goarch: [$(shell $(GO) env GOARCH)]/; s/, darwin]/]/' .goreleaser.yml > build/goreleaser.yml
-	packaging/with-remote "$$(.ci/tool goreleaser)" release --snapshot --clean --skip archive --skip sbom $(UNSIGNED) --config build/goreleaser.yml
+	PLATFORMS="$(or $(PLATFORMS),linux/$(shell $(GO) env GOARCH))" packaging/build $(VERSION) dist --skip archive --skip sbom
 
 require-sdk: ## after a change of sdk/ that is on main, and before a release: go.mod requires that sdk
 	packaging/require-sdk

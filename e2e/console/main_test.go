@@ -78,6 +78,11 @@ func prepare() (err error) {
 			return err
 		}
 	}
+	for _, tool := range []string{"mkdocs", "site"} {
+		if _, err := output("../..", ".ci/tool", tool); err != nil {
+			return err
+		}
+	}
 	built.axe, err = output("axe", "./install")
 	return err
 }

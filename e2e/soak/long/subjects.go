@@ -113,6 +113,8 @@ var subjects = []subject{
 	{"plugins/ec2/", "e2e/drivers/ec2"},
 
 	{"examples/ README.md", "e2e/guides e2e/demo"},
+	{"packaging/site/ docs/README.md", "e2e/console/site"},
+	{".goreleaser.yml packaging/narrow/", "packaging"},
 	{"e2e/simulate/", "e2e/rollouts/simulate"},
 }
 
