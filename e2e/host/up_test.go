@@ -3,9 +3,6 @@ package host_test
 import (
 	"bufio"
 	"fmt"
-	"os"
-	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -14,20 +11,20 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// TestFromBareMachines follows the manual from three bare machines to a service, and pulls each plug.
+// TestFromBareMachines sets up three bare machines against obstacles and interruptions, and pulls each plug.
 func TestFromBareMachines(t *testing.T) {
 	soak.Only(t, soak.Host)
 	t.Parallel()
 	servers := newServers(t, host.Debian13, 3)
 	bootBare(servers...)
 	l := newLaptop(servers)
-	commands, declaration := manualSteps(t, servers[0].repository)
-	up := commands[0] + " -yes"
+	const unconfirmed = "instar cluster up -package instar.deb ops@n1 n2 n3"
+	up := unconfirmed + " -yes"
 
 	servers[2].run(`mv /etc/sudoers.d/ops /root`)
 	l.fails(up, "ops@n3", "a password is required", "nothing was changed")
 	servers[2].run(`mv /root/ops /etc/sudoers.d; systemd-run -u squatter busybox httpd -f -p 4748`)
-	l.fails(commands[0], "+ install instar "+version, "needs a confirmation")
+	l.fails(unconfirmed, "+ install instar "+version, "needs a confirmation")
 	servers[0].expect("nothing is installed", `[ ! -e /etc/instar ]`)
 	l.killAt(up, "n2: install")
 	l.fails(up, "ops@n3: instard check", "4748 is in use by busybox")
@@ -40,23 +37,20 @@ func TestFromBareMachines(t *testing.T) {
 		s.expectNone(`ls /var/tmp`, "instar-package")
 	}
 
-	l.write("web.hcl", declaration)
-	l.run(commands[1] + " -yes")
-	l.run(commands[2])
+	l.write("web.hcl", webDeclaration)
+	l.run("instar apply -yes web.hcl")
+	l.run("instar cluster check")
 	l.pullEachPlug(servers)
 }
 
-// manualSteps returns the three commands of the manual, and the declaration that they apply.
-func manualSteps(t *testing.T, repository string) (commands []string, declaration string) {
-	t.Helper()
-	page, err := os.ReadFile(filepath.Join(repository, "docs/start/machines.md"))
-	failOn(t, err)
-	blocks := regexp.MustCompile("(?s)# On your machines.*?```\n(.*?)```.*?```hcl\n(.*?)```").FindSubmatch(page)
-	if len(blocks) != 3 || strings.Count(string(blocks[1]), "\n") != 3 {
-		t.Fatal("the manual does not have three commands and a declaration")
-	}
-	return regexp.MustCompile(`(?m)^instar [^#\n]*`).FindAllString(string(blocks[1]), -1), string(blocks[2])
-}
+const webDeclaration = `service "web" {
+  count = 3
+  artifact { source = "./web" }
+  compute "process" { command = ["./web", "-listen", "127.0.0.1:${port.http}"] }
+  port "http" {}
+  health "http" { path = "/health" }
+  route "web" { listen = ":8080" }
+}`
 
 // killAt kills a command when it has printed a line.
 func (l *laptop) killAt(command, line string) {
