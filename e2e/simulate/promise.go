@@ -112,11 +112,8 @@ func scales(c *claim) {
 }
 
 func deletes(c *claim) {
-	for _, name := range c.Words {
-		if s := c.services[name]; s != nil {
-			s.exists, s.wasGone, c.silent = false, true, append(c.silent, name)
-		}
-	}
+	s := c.services[c.service()]
+	s.exists, s.wasGone, c.silent = false, true, []string{c.service()}
 }
 
 func setsPolicy(c *claim) { c.hasPolicy = c.hasPolicy || c.isFinal }
