@@ -97,7 +97,7 @@ func InnerNumber(port core.Port, at netip.AddrPort) int {
 
 func isContainer(view *state.View, inst *core.Instance) bool {
 	driver, _ := state.Drivers.Get(view, core.DriverID(inst.Node, core.DriverCompute, inst.Driver))
-	return driver.Can(core.CapContainers) || core.IsImplied(core.DriverCompute, inst.Driver, core.CapContainers)
+	return driver.Can(core.CapContainers) || state.ComputeCan(view, inst.Driver, core.CapContainers)
 }
 
 // chooseNumber returns a free number for a direct port. The caller holds mu.
