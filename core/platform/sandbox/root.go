@@ -123,7 +123,9 @@ func localMounts(table string, except []string) (dirs []string) {
 		dirs = slices.DeleteFunc(dirs, func(covered string) bool { return covered == dir })
 
 		isExcepted := slices.ContainsFunc(except, func(parent string) bool { return strings.HasPrefix(dir+"/", parent+"/") })
-		if dir != "/" && !isExcepted && slices.Contains(localSystems, fields[2]) {
+		hasPrograms := dir == "/usr" && fields[2] == "overlay" // as with systemd-sysext; other overlays are containers
+		isLocal := hasPrograms || slices.Contains(localSystems, fields[2])
+		if dir != "/" && !isExcepted && isLocal {
 			dirs = append(dirs, dir)
 		}
 	}
