@@ -28,7 +28,10 @@ const (
 // table is the nftables table in the namespace of each host that drops the packets of a cut link.
 const table = "lab"
 
-const addTable = "add table inet " + table + "; add chain inet " + table + " in { type filter hook input priority 0; }"
+// The chain through has the packets for containers.
+const addTable = "add table inet " + table +
+	"; add chain inet " + table + " in { type filter hook input priority 0; }" +
+	"; add chain inet " + table + " through { type filter hook forward priority 0; }"
 
 // serial distinguishes several labs in one process.
 var serial atomic.Int64
@@ -158,7 +161,8 @@ func (l *Lab) Cut(ctx context.Context, from, to int) error {
 	if l.cut[link{from, to}] {
 		return nil
 	}
-	if err := l.nft(ctx, to, fmt.Sprintf("add rule inet %s in ip saddr %s drop", table, l.Address(from))); err != nil {
+	const rules = "add rule inet %s in ip saddr %s drop; add rule inet %[1]s through ip saddr %[2]s drop"
+	if err := l.nft(ctx, to, fmt.Sprintf(rules, table, l.Address(from))); err != nil {
 		return err
 	}
 	l.cut[link{from, to}] = true
@@ -187,7 +191,7 @@ func (l *Lab) Heal(ctx context.Context) error {
 	defer l.mu.Unlock()
 	var errs []error
 	for i := 1; i <= l.hosts; i++ {
-		errs = append(errs, l.nft(ctx, i, "flush chain inet "+table+" in"))
+		errs = append(errs, l.nft(ctx, i, "flush chain inet "+table+" in; flush chain inet "+table+" through"))
 	}
 	clear(l.cut)
 	return errors.Join(errs...)

@@ -3,6 +3,7 @@ package patroni
 import (
 	"context"
 	"strings"
+	"syscall"
 
 	"github.com/instarhq/instar/e2e/distro"
 	"github.com/instarhq/instar/e2e/machine"
@@ -31,14 +32,16 @@ func (s *Site) UpgradeDebian(ctx context.Context) error {
 	}
 
 	s.usr = strings.ReplaceAll(strings.TrimSuffix(archive, ".tar"), ",", "+") // a comma would end a mount option
-	_, err = machine.Execute(ctx, "sh", "-ec", unpackScript, archive, s.usr)
-	return err
+	if _, err := machine.Execute(ctx, "sh", "-ec", unpackScript, archive, s.usr); err != nil {
+		return err
+	}
+
+	// Python must not find the modules of both releases.
+	return syscall.Setxattr(s.usr+"/lib/python3", "trusted.overlay.opaque", []byte("y"), 0)
 }
 
 // overlayScript keeps what only this machine has, such as PostgreSQL 15, as an upgrade of Debian does.
-const overlayScript = `mount -t overlay -o "lowerdir=$0:/usr" debian /usr
-	mount --bind -o ro "$0/lib/python3" /usr/lib/python3
-	exec "$@"`
+const overlayScript = `mount -t overlay -o "lowerdir=$0:/usr" debian /usr; exec "$@"`
 
 // Wrap returns the command line that runs a command on a machine, with its programs.
 func (s *Site) Wrap(m *machine.Machine, command ...string) []string {
