@@ -60,11 +60,10 @@ func (s *patroniSite) wantInvoices(t *testing.T) {
 	}
 }
 
-// The backup is made under writes, so each member of etcd and PostgreSQL has another instant.
+// The backup is made under writes, so each member of etcd has another instant.
 func TestPostgresEnsembleComesBack(t *testing.T) {
 	soak.Only(t)
 	need.Root(t)
-	need.Program(t, "patroni")
 	need.Processor(t)
 	repository, password := harness.ResticPlace(t)
 	opened, err := patroni.Open(t.Context(), patroni.Options{Bin: harness.Built.Bin})
@@ -83,12 +82,29 @@ func TestPostgresEnsembleComesBack(t *testing.T) {
 	}
 
 	s.shell(t, countsInvoices)
-	harness.FailOn(t, s.Deploy(t.Context()))
+	store, err := patroni.StartStore(t.Context(), t.TempDir())
+	harness.FailOn(t, err)
+	t.Cleanup(store.Close)
+	harness.FailOn(t, store.Serve(t.Context(), s.Site))
+	harness.FailOn(t, s.DeployWithArchive(t.Context()))
 	s.psql(t, "create table invoices as select generate_series(1, 1000) n")
 	writer, err := s.StartWriter(t.Context())
 	harness.FailOn(t, err)
 	s.shell(t, fmt.Sprintf("instar backup init %s -password-file %s; instar backup create", repository, password))
 	writer.Stop()
+
+	step("one standby is saved", func(t *testing.T) {
+		roles, err := s.AwaitRoles(t.Context())
+		harness.FailOn(t, err)
+		primary, err := s.MachineOf(t.Context(), roles.Primary)
+		harness.FailOn(t, err)
+
+		out := s.shell(t, fmt.Sprintf("restic --no-cache -r %s -p %s snapshots --json", repository, password)+
+			" --tag service=pg-1 --tag service=pg-2 --tag service=pg-3")
+		if strings.Count(out, `"hostname"`) != 1 || strings.Contains(out, `"hostname":"`+primary.Name) {
+			t.Errorf("want one restic snapshot, and not from %s", primary.Name)
+		}
+	})
 
 	step("deleted rows return", func(t *testing.T) {
 		// etcd then remembers another primary, a later timeline, and a position far ahead of the backup.
@@ -104,9 +120,19 @@ func TestPostgresEnsembleComesBack(t *testing.T) {
 		s.wantInvoices(t)
 	})
 
+	step("they return into a database that was declared again", func(t *testing.T) {
+		s.shell(t, `for name in db pg etcd; do instar service delete $name -yes -wait; done
+			for name in {pg,etcd}-{1,2,3}; do instar volume remove $name/data -yes; done
+			instar apply . -yes; instar backup restore pg -yes -timeout 3m`)
+		s.wantInvoices(t)
+	})
+
 	step("a drill", func(t *testing.T) {
-		if out := s.shell(t, "instar backup drill pg db -timeout 5m"); !strings.Contains(out, "passed: db") {
-			t.Error("the task has not counted the invoices")
+		out := strings.Join(strings.Fields(s.shell(t, "instar backup drill pg db -timeout 5m")), " ")
+		for _, want := range []string{"passed: db", "task archive-restore-test did not run"} {
+			if !strings.Contains(out, want) {
+				t.Errorf("the report lacks %q", want)
+			}
 		}
 	})
 
@@ -121,6 +147,7 @@ func TestPostgresEnsembleComesBack(t *testing.T) {
 		s.shell(t, fmt.Sprintf("instar backup restore -all -yes -timeout 4m -repository %s -password-file %s",
 			repository, password))
 		s.wantInvoices(t)
+		s.shell(t, "(instar task run pg archive-backup || true) | grep 'pg archives nothing'")
 		out := strings.Join(strings.Fields(s.shell(t, "instar status pg; ! instar cluster check")), " ")
 		for _, want := range []string{"3 of 3 ready", "on one node, n4", "pg-2 and pg-3, and have no majority"} {
 			if !strings.Contains(out, want) {

@@ -223,16 +223,8 @@ func (w *Writer) Mark() Moment {
 	return Moment{Time: time.Now(), writes: w.list()}
 }
 
-// CheckHas fails if the table lacks a write that was acknowledged before a moment.
-func (s *Site) CheckHas(ctx context.Context, m Moment) error {
-	stored, err := s.Query(ctx, numbersQuery)
-	if err != nil {
-		return err
-	}
-	return checkStored(m.writes, stored)
-}
-
-// CheckIsAt is CheckHas, and also fails if the table has a later write. An earlier one that failed may be there.
+// CheckIsAt fails if the table lacks a write that was acknowledged before a moment, or has a later one. An earlier one
+// that failed may be there.
 func (s *Site) CheckIsAt(ctx context.Context, m Moment) error {
 	later, err := s.Query(ctx, fmt.Sprint(numbersQuery, " where number >= ", len(m.writes)))
 	if err != nil {
@@ -241,7 +233,12 @@ func (s *Site) CheckIsAt(ctx context.Context, m Moment) error {
 	if later != "" {
 		return fmt.Errorf("the table has writes from after %s: %s", m.Time, later)
 	}
-	return s.CheckHas(ctx, m)
+
+	stored, err := s.Query(ctx, numbersQuery)
+	if err != nil {
+		return err
+	}
+	return checkStored(m.writes, stored)
 }
 
 // ErrLost says that the table lacks an acknowledged write.

@@ -13,8 +13,11 @@ import (
 )
 
 func TestGuideInstallsWhatIsTested(t *testing.T) {
-	if got := guide(t, "Installing", "sh")[0]; got != patroni.Installation {
-		t.Errorf("the guide has\n%sbut the tests run\n%s", got, patroni.Installation)
+	tested := map[string]string{"Installing": patroni.Installation, "Starting the archive": patroni.Archiving}
+	for title, want := range tested {
+		if got := guide(t, title, "sh")[0]; got != want {
+			t.Errorf("the guide has\n%sbut the tests run\n%s", got, want)
+		}
 	}
 }
 
@@ -35,6 +38,15 @@ func (s *site) operate() {
 		s.Error("patronictl lists no synchronous standby")
 	}
 	s.query("select similarity('a', 'b')")
+}
+
+func (s *site) lowerConnections() {
+	s.shell(guide(s.T, "Operating", "sh")[1])
+	s.roles()
+	got := s.query("select current_setting('max_connections') || ' ' || current_setting('max_slot_wal_keep_size')")
+	if got != "60 10GB" {
+		s.Errorf("the primary has max_connections and max_slot_wal_keep_size %s", got)
+	}
 }
 
 func (s *site) changePassword() {

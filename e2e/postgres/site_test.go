@@ -14,6 +14,7 @@ import (
 	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/e2e/patroni"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 // commandLimit is the time limit of what an operator types at once.
@@ -31,7 +32,12 @@ func openSite(t *testing.T, options patroni.Options) *site {
 	t.Helper()
 	need.Root(t)
 	need.Processor(t)
+	return openAnotherSite(t, options)
+}
 
+// openAnotherSite is openSite for a test that has its processor already.
+func openAnotherSite(t *testing.T, options patroni.Options) *site {
+	t.Helper()
 	options.Bin = harness.Built.Bin
 	opened, err := patroni.Open(t.Context(), options)
 	t.Cleanup(func() { harness.FailOn(t, opened.Close()) })
@@ -61,7 +67,7 @@ func (s *site) shell(script string) string {
 
 	out, err := s.Shell(ctx, script)
 	s.must(err)
-	s.Logf("$ %s\n%s", script, out)
+	s.Logf("%s $ %s\n%s", time.Now().Format(time.TimeOnly), script, out)
 	return out
 }
 
@@ -70,6 +76,43 @@ func (s *site) query(statement string) string {
 	value, err := s.Query(s.Context(), statement)
 	s.must(err)
 	return value
+}
+
+func (s *site) asSuperuser(statement string) string {
+	s.Helper()
+	value, err := s.QueryAsSuperuser(s.Context(), statement)
+	s.must(err)
+	return value
+}
+
+// awaitTrue repeats a query once a second.
+func (s *site) awaitTrue(statement string) {
+	s.Helper()
+	ctx, cancel := context.WithTimeout(s.Context(), commandLimit)
+	defer cancel()
+
+	for {
+		value, err := s.Query(ctx, statement)
+		if value == "true" {
+			return
+		}
+		if retry.Pause(ctx, time.Second) != nil {
+			s.Fatalf("%s: %q, %v", statement, value, err)
+		}
+	}
+}
+
+// wantFailure runs a script that must fail with a text.
+func (s *site) wantFailure(script, text string) {
+	s.Helper()
+	ctx, cancel := context.WithTimeout(s.Context(), commandLimit)
+	defer cancel()
+
+	out, err := s.Shell(ctx, script)
+	s.Logf("%s $ %s\n%s", time.Now().Format(time.TimeOnly), script, out)
+	if err == nil || !strings.Contains(strings.Join(strings.Fields(out), " "), text) {
+		s.Errorf("%s: want a failure with %q", script, text)
+	}
 }
 
 func (s *site) startWriter() {
@@ -107,8 +150,12 @@ func (s *site) machineOf(member string) *machine.Machine {
 // guide returns the blocks of a language in a section of the guide.
 func guide(t *testing.T, title, language string) (blocks []string) {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join(harness.Built.Repository, "docs/data/postgres.md"))
-	harness.FailOn(t, err)
+	var page []byte
+	for _, name := range []string{"postgres.md", "postgres-recovery.md"} {
+		text, err := os.ReadFile(filepath.Join(harness.Built.Repository, "docs/data", name))
+		harness.FailOn(t, err)
+		page = append(page, text...)
+	}
 	_, section, _ := strings.Cut(strings.ReplaceAll(string(page), "\n   ", "\n"), "\n## "+title+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 

@@ -1,0 +1,59 @@
+package postgres
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/instarhq/instar/e2e/patroni"
+	"github.com/instarhq/instar/e2e/soak"
+)
+
+func TestArchiveInADirectory(t *testing.T) {
+	soak.Only(t)
+	s := openSite(t, patroni.Options{})
+	dir := strings.TrimSpace(s.shell("mktemp -d"))
+	s.Cleanup(func() { s.must(os.RemoveAll(dir)) })
+	s.must(s.Write("archive.conf", "\ufeffrepo1-path="+dir+"\r\nrepo1-cipher-pass=sesame\r\n"))
+
+	// Only this test starts the tasks.
+	commands := guide(t, "Starting the archive", "sh")
+	s.shell(`sed -i 's/archive ? "[^"]*"/archive ? "0 0 1 1 *"/' pg.hcl
+		echo archive-timeout=20 >>pgbackrest.conf; chown postgres ` + dir)
+	s.shell(guide(t, "A shared directory instead of S3", "sh")[0])
+	s.must(s.DeployWithArchive(t.Context()))
+	s.shell(commands[1])
+	if plain := s.shell("grep -rL ^Salted__ " + dir + " || true"); plain != "" {
+		t.Errorf("these files are not encrypted: %s", plain)
+	}
+
+	s.step("settings", (*site).lowerConnections)
+
+	const check = "instar task run pg archive-check"
+	s.step("behind", func(s *site) {
+		s.shell("chmod -R u-w " + dir)
+		s.wantFailure(check, "is behind")
+		s.shell("chmod -R u+w " + dir + "; (instar status || true) | grep 'task archive-check has failed'")
+		s.shell(check)
+	})
+	s.step("gap", func(s *site) {
+		s.shell("rm $(ls " + dir + "/archive/pg_1/*/*/*.zst | tail -n 2 | sed 1q)")
+		s.wantFailure(check, "has a gap")
+		s.wantFailure(commands[1], "has a gap")
+		s.shell("instar task run pg archive-backup; " + check)
+	})
+	s.step("restored", func(s *site) {
+		s.shell(`name=$(instar volume snapshot pg | grep -Eo '[0-9]{8}t[0-9]{6}z' | sed -n 1p)
+			instar volume restore pg $name -yes; touch ../restored`)
+		s.roles()
+		segment := s.asSuperuser("select pg_walfile_name(pg_create_restore_point('restored'))")
+		s.asSuperuser("select pg_switch_wal()")
+		s.awaitTrue("select last_archived_wal >= '" + segment + "' from pg_stat_archiver")
+		if found := s.shell("find " + dir + " -name '" + segment + "*' -newer ../restored"); found != "" {
+			s.Errorf("the restored database has archived %s", found)
+		}
+
+		s.wantFailure(check, "was restored")
+		s.shell("./start-archive pg; ls " + dir + "/backup/pg_2")
+	})
+}

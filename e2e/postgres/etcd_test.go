@@ -1,0 +1,36 @@
+package postgres
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/instarhq/instar/e2e/harness"
+	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/patroni"
+	"github.com/instarhq/instar/e2e/soak"
+	"github.com/instarhq/instar/sdk/kit/waittest"
+)
+
+func TestEmptyEtcdWaitsForItsPeers(t *testing.T) {
+	soak.Only(t)
+	need.Root(t)
+	need.Processor(t)
+	bare, err := patroni.Open(t.Context(), patroni.Options{})
+	t.Cleanup(func() { harness.FailOn(t, bare.Close()) })
+	harness.FailOn(t, err)
+	s := &site{T: t, Site: bare}
+	s.must(s.Deploy(t.Context()))
+
+	for _, m := range s.Machines[:patroni.Size] {
+		s.must(m.PowerOff(t.Context()))
+	}
+	s.shell("rm -r ../n3/data/etcd ../n3.log")
+	s.must(s.PowerOn(t.Context(), s.Machines[2]))
+	waittest.Until(t, "the member waits", func() bool {
+		log, _ := os.ReadFile(filepath.Join(s.Dir, "n3.log"))
+		return strings.Count(string(log), "waits for its peers") > 1
+	})
+	s.shell("test ! -e ../n3/data/etcd")
+}
