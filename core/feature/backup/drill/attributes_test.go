@@ -19,7 +19,7 @@ import (
 // keptFields are those of core.Declared that a sandbox gets unchanged, and that need nothing from its machine.
 const keptFields = `Name NoScale NoPatch StartWithout Upload
 	Artifact.Source Artifact.Checksum Artifact.Digest Artifact.Parent Artifact.DerivedSource
-	Ports.Name Ports.Number Ports.CalledAt Ports.Early Ports.HTTP
+	Ports.Name Ports.Number Ports.CalledAt Ports.Early Ports.HTTP Ports.Direct Ports.Prefer Routes.Prefer
 	Resources.Memory Env Grace Single Metrics.Port Metrics.Path
 	Mounts.Config Mounts.Digest Mounts.Path Mounts.Calls Mounts.ServiceValues Mounts.Values Mounts.Mode
 	Health.Type Health.Port Health.Path Health.Status Health.Interval Health.Timeout Health.HealthyFor Health.Failures
