@@ -2,6 +2,7 @@ package spec
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/instarhq/instar/core"
 )
@@ -18,7 +19,7 @@ func (s *serviceChecker) directPort(p core.Port) {
 	switch {
 	case !p.Direct:
 		return
-	case !s.spec.Single && !s.spec.EveryNode:
+	case !s.hasOneRightInstance():
 		why = fmt.Sprintf("Nothing balances the calls to a direct port, so a caller must have one right instance. "+
 			"Declare an ensemble, or instances = %q or %q. With several instances, use prefer = %q instead.",
 			core.InstancesSingle, core.InstancesEveryNode, core.PreferNode)
@@ -31,6 +32,19 @@ func (s *serviceChecker) directPort(p core.Port) {
 		return
 	}
 	s.fault("The port cannot be direct", why, "port", p.Name, "direct")
+}
+
+// hasOneRightInstance reports whether a caller never has a choice between instances.
+func (s *serviceChecker) hasOneRightInstance() bool {
+	if s.spec.Single || s.spec.EveryNode {
+		return true
+	}
+
+	// This is also what a rehearsal makes of a service on every node.
+	isAlone := func(d core.Declared) bool { return d.Name == s.name && d.Count <= 1 && d.Scale == nil }
+	rollout := &s.spec.Rollout
+	return rollout.Strategy == core.StrategyRolling && rollout.MaxSurge.None() &&
+		slices.ContainsFunc(s.set.Services, isAlone)
 }
 
 // nodeAddress refuses instance.node_address where a program that listens there would be open to all machines.

@@ -26,6 +26,14 @@ func TestNodeAddressLeavesLiteralText(t *testing.T) {
 	}
 }
 
+func TestDirectPortOfOneInstanceWithoutSurge(t *testing.T) {
+	const rolling = "rollout {\nstrategy = \"rolling\"\nmax_surge = 0\nmax_unavailable = 1\n}"
+	set := evaluate(t, strings.Replace(directText, `instances = "single"`, rolling, 1), spec.Options{Schemas: testDrivers})
+	if !set.Services[0].Spec.HasDirectPort() {
+		t.Error("the port is not direct")
+	}
+}
+
 func TestFaultsOfDirectPorts(t *testing.T) {
 	for _, c := range []struct{ old, edit, want string }{
 		{`instances = "single"`, "count = 2", "The port cannot be direct"},

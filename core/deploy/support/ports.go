@@ -67,9 +67,8 @@ func (s *Service) checkDirect(r state.Reader) error {
 	return s.checkDirectNumbers()
 }
 
-// checkDirectNumbers refuses a fixed number that something else of the service needs on the same node.
+// checkDirectNumbers refuses a fixed number at which a route of the service listens.
 func (s *Service) checkDirectNumbers() error {
-	overlaps := !s.Spec.Single && s.Spec.Rollout.Strategy != core.StrategyRecreate
 	for _, p := range s.Spec.Ports {
 		if !p.Direct || p.Number == 0 {
 			continue
@@ -77,10 +76,6 @@ func (s *Service) checkDirectNumbers() error {
 
 		hint := fmt.Sprintf("write called_at = %d instead of number, and let the program listen at port.%s",
 			p.CalledNumber(), p.Name)
-		if overlaps {
-			return s.refuse(hint, "has the direct port %d, which the old and the new instance of a release cannot share",
-				p.Number)
-		}
 		for _, route := range s.Spec.Routes {
 			if strings.HasSuffix(route.Listen, ":"+strconv.Itoa(p.Number)) {
 				return s.refuse(hint, "has the direct port %d, at which its route %q listens, too", p.Number, route.Name)

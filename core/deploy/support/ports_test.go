@@ -16,7 +16,6 @@ func TestRefusalsOfDirectPorts(t *testing.T) {
 		"<nil>":            func(*Service, *core.Node) {},
 		"node n1: no root": func(_ *Service, n *core.Node) { n.Direct.Lack = "no root" },
 		"driver vendor":    func(s *Service, _ *core.Node) { s.Spec.Compute.Driver = "vendor" },
-		"cannot share":     func(s *Service, _ *core.Node) { s.Spec.Single = false },
 		"listens, too":     func(s *Service, _ *core.Node) { s.Spec.Routes = []core.RouteSpec{{Listen: ":5432"}} },
 		"has prefer":       func(s *Service, _ *core.Node) { s.Spec.Routes = []core.RouteSpec{{Prefer: core.PreferNode}} },
 		"scales by requests": func(s *Service, _ *core.Node) {
