@@ -15,7 +15,7 @@ func (s *serviceChecker) preference(p core.Preference, path ...string) {
 
 // directPort checks what the declaration alone tells. core/deploy/support checks the drivers and the nodes.
 func (s *serviceChecker) directPort(p core.Port) {
-	why := ""
+	var why string
 	switch {
 	case !p.Direct:
 		return

@@ -47,7 +47,8 @@ type trial struct {
 }
 
 func (t trial) String() string {
-	return fmt.Sprintf("%s ×%d, %s node", t.server.name, t.clients, map[bool]string{true: "same", false: "other"}[t.isLocal])
+	node := map[bool]string{true: "same", false: "other"}[t.isLocal]
+	return fmt.Sprintf("%s ×%d, %s node", t.server.name, t.clients, node)
 }
 
 func main() {
