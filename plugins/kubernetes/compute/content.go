@@ -111,7 +111,9 @@ func (d *Driver) ReadContent(ctx context.Context, pinned string, w io.Writer) er
 
 // listParts returns the manifest of an image, its configuration and its layers. Of an index it takes the image for a
 // platform, or else the first one for its operating system.
-func listParts(ctx context.Context, from *registry.Repository, pinned string, p oci.Platform) ([]oci.Descriptor, error) {
+func listParts(
+	ctx context.Context, from *registry.Repository, pinned string, p oci.Platform,
+) ([]oci.Descriptor, error) {
 	at, data, err := oras.FetchBytes(ctx, from, pinned, oras.DefaultFetchBytesOptions)
 	if err != nil {
 		return nil, err
