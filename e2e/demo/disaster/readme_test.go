@@ -34,7 +34,7 @@ func TestREADMEShowsWhatIsRun(t *testing.T) {
 	readme := readFile(t, root+"README.md")
 
 	// cluster up needs systemd. TestFromBareMachines of e2e/host runs it.
-	up := regexp.MustCompile(`instar cluster up [^"]+`).FindString(readFile(t, root+"e2e/host/up_test.go"))
+	up := regexp.MustCompile(`cluster up -[^"]+`).FindString(readFile(t, root+"e2e/host/up_test.go"))
 	up = strings.Replace(up, " ops@", " -install-programs ops@", 1) // copies, backups and the address need programs
 	if got, want := commandsOf(readme), []string{up, apply, initRepo, schedule, checkAll}; !slices.Equal(got, want) {
 		t.Errorf("the README has the commands %q, want %q", got, want)
