@@ -2,6 +2,7 @@ package clitest
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -11,7 +12,7 @@ import (
 )
 
 // Reference returns the help of all commands of a program as Markdown. Flags of the program that its commands inherit
-// are listed once.
+// are listed once, and those that many commands have are explained once.
 func Reference(app *cli.App) string {
 	var page reference
 	for _, f := range app.Flags {
@@ -26,6 +27,7 @@ func Reference(app *cli.App) string {
 	page.writeCode(app.UsageText)
 	page.writeDescription(app.Description)
 	page.writeFlags(app.Flags)
+	page.writeCommonFlags(app.Commands)
 	for _, c := range visible(app.Commands) {
 		page.writeCommand("##", app.Name+" "+c.Name, c)
 	}
@@ -35,6 +37,7 @@ func Reference(app *cli.App) string {
 type reference struct {
 	strings.Builder
 	global []string // the help of each flag of the program
+	common []string // the rows of the table of common flags
 }
 
 func visible(commands []*cli.Command) []*cli.Command {
@@ -122,14 +125,45 @@ func (r *reference) writeDescription(description string) {
 }
 
 func (r *reference) writeFlags(flags []cli.Flag) {
-	var rows []string
+	var rows, common []string
 	for _, f := range flags {
 		if v, ok := f.(cli.VisibleFlag); ok && !v.IsVisible() {
 			continue
 		}
-		rows = append(rows, flagRow(f.(cli.DocGenerationFlag)))
+		if row := flagRow(f.(cli.DocGenerationFlag)); slices.Contains(r.common, row) {
+			common = append(common, "`-"+f.Names()[0]+"`")
+		} else {
+			rows = append(rows, row)
+		}
 	}
+
 	r.WriteString(generated.Table(rows, "flag", "meaning"))
+	if len(common) > 0 {
+		fmt.Fprintf(r, "[Common flags](#common-flags): %s.\n\n", strings.Join(common, ", "))
+	}
+}
+
+// manyCommands is how many commands must have a flag with the same meaning to make it a common one.
+const manyCommands = 5
+
+// writeCommonFlags explains each name once, with its most frequent meaning.
+func (r *reference) writeCommonFlags(commands []*cli.Command) {
+	uses, usual := map[string]int{}, map[string]string{}
+	for rest := visible(commands); len(rest) > 0; rest = append(rest[1:], visible(rest[0].Subcommands)...) {
+		for _, f := range slices.DeleteFunc(rest[0].VisibleFlags(), r.isGlobal) {
+			name, row := f.Names()[0], flagRow(f.(cli.DocGenerationFlag))
+			uses[row]++
+			if uses[row] >= manyCommands && uses[row] > uses[usual[name]] {
+				usual[name] = row
+			}
+		}
+	}
+
+	r.common = slices.Sorted(maps.Values(usual))
+	if len(r.common) > 0 {
+		r.WriteString("### Common flags\n\nEach command names those that it has.\n\n")
+		r.WriteString(generated.Table(r.common, "flag", "meaning"))
+	}
 }
 
 func flagRow(f cli.DocGenerationFlag) string {

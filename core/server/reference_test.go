@@ -50,7 +50,9 @@ type schema struct {
 }
 
 // commonParameters are explained once, at the top of the page.
-var commonParameters = []string{"Request-Id", "Instar-Reason", "Instar-Full-Reason", "limit", "cursor", "at"}
+var commonParameters = append([]string{"limit", "cursor", "at"}, commonHeaders...)
+
+var commonHeaders = []string{"Request-Id", "Instar-Reason", "Instar-Full-Reason"}
 
 func currentDocument(t *testing.T) []byte {
 	t.Helper()
@@ -106,21 +108,28 @@ func groupOf(r *route.Route) string {
 func (d *apiDocument) describe(r *route.Route) string {
 	o := d.Paths[pathOf(r)][strings.ToLower(r.Method())]
 	text := fmt.Sprintf("### %s\n\n%#q\n\n%s. %s", r.ID, r.Path, generated.Text(r.Summary), describeRoles(r.Roles))
-	if r.Verb != "" && r.Verb != route.NoRecord {
+	hasVerb := r.Verb != "" && r.Verb != route.NoRecord
+	if hasVerb {
 		text += fmt.Sprintf(" Its record has the verb %#q.", r.Verb)
 	}
 	if r.DuringRecovery {
 		text += " It also works before a recovery is approved."
 	}
 	var common, rows []string
+	lacking := slices.Clone(commonHeaders)
 	for _, p := range o.Parameters {
 		switch {
 		case p.In == "path":
+		case hasVerb && slices.Contains(commonHeaders, p.Name):
+			lacking = slices.DeleteFunc(lacking, func(name string) bool { return name == p.Name })
 		case slices.Contains(commonParameters, p.Name) && isCommon(p.Name, p.Schema):
 			common = append(common, "`"+p.Name+"`")
 		default:
 			rows = append(rows, p.Schema.row(p.Name, p.In, p.Required))
 		}
+	}
+	if hasVerb && len(lacking) > 0 {
+		text += " It does not accept `" + strings.Join(lacking, "`, `") + "`."
 	}
 	if len(common) > 0 {
 		text += " It accepts " + strings.Join(common, ", ") + "."
@@ -155,7 +164,7 @@ func describeRoles(roles route.Roles) string {
 	if roles.Needs() == route.Everyone.Needs() {
 		return "Every role may call it."
 	}
-	return "I" + strings.TrimPrefix(roles.Needs(), "i") + "."
+	return "I" + strings.Replace(strings.TrimPrefix(roles.Needs(), "i"), "one of the roles", "the role", 1) + "."
 }
 
 func (d *apiDocument) describeAnswer(id string, o documentedOperation) string {

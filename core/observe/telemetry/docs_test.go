@@ -145,8 +145,7 @@ func TestPromtoolReadsMetrics(t *testing.T) {
 
 // The table in docs/operation/observability.md matches the exported metrics.
 func TestMetricsAreDocumented(t *testing.T) {
-	var table strings.Builder
-	table.WriteString("| metric | type | labels | what |\n|---|---|---|---|\n")
+	var ofNodes, ofLeader []string
 	all := families(t)
 	names := make([]string, 0, len(all))
 	for name := range all {
@@ -161,8 +160,16 @@ func TestMetricsAreDocumented(t *testing.T) {
 		for _, label := range family.GetMetric()[0].GetLabel() {
 			labels = append(labels, label.GetName())
 		}
-		fmt.Fprintf(&table, "| `%s` | %s | %s | %s |\n",
-			name, strings.ToLower(family.GetType().String()), strings.Join(labels, ", "), family.GetHelp())
+		help, isOfLeader := strings.CutSuffix(family.GetHelp(), " From the leader only.")
+		row := generated.Row("`"+name+"`", strings.ToLower(family.GetType().String()), strings.Join(labels, ", "), help)
+		if isOfLeader {
+			ofLeader = append(ofLeader, row)
+		} else {
+			ofNodes = append(ofNodes, row)
+		}
 	}
-	generated.Section(t, "../../../docs/operation/observability.md", table.String())
+
+	head := []string{"metric", "type", "labels", "what"}
+	generated.Section(t, "../../../docs/operation/observability.md",
+		generated.Table(ofNodes, head...)+"Only the leader exports the following.\n\n"+generated.Table(ofLeader, head...))
 }
