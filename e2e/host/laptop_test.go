@@ -19,6 +19,7 @@ type laptop struct {
 	t       *testing.T
 	network *lab.Lab
 	dir     string
+	env     []string
 }
 
 const sshConfig = `Host *
@@ -55,13 +56,14 @@ func (l *laptop) command(script string) *exec.Cmd {
 	cmd := exec.CommandContext(l.t.Context(), args[0], args[1:]...)
 	cmd.Dir = l.dir
 	cmd.Env = []string{"HOME=" + l.dir, "TMPDIR=" + os.TempDir(), "PATH=" + l.dir + ":" + os.Getenv("PATH")}
+	cmd.Env = append(cmd.Env, l.env...)
 	return cmd
 }
 
 // run runs a script that must succeed, and print some texts.
-func (l *laptop) run(script string, texts ...string) {
+func (l *laptop) run(script string, texts ...string) string {
 	l.t.Helper()
-	l.expect(true, script, texts)
+	return l.expect(true, script, texts)
 }
 
 // fails runs a script that must fail, and print some texts.
@@ -70,7 +72,7 @@ func (l *laptop) fails(script string, texts ...string) {
 	l.expect(false, script, texts)
 }
 
-func (l *laptop) expect(succeeds bool, script string, texts []string) {
+func (l *laptop) expect(succeeds bool, script string, texts []string) string {
 	l.t.Helper()
 	out, err := l.command(script).CombinedOutput()
 	l.t.Logf("$ %s\n%s", script, out)
@@ -82,6 +84,7 @@ func (l *laptop) expect(succeeds bool, script string, texts []string) {
 			l.t.Errorf("the last command does not print %q", text)
 		}
 	}
+	return string(out)
 }
 
 // bootBare boots machines without instar, and with a user ops who may use sudo.

@@ -27,6 +27,8 @@ type Machine struct {
 	dir    string
 	root   *os.File      // the root disk
 	off    chan struct{} // is closed while the kernel does not run
+
+	processor int // of the real machine
 }
 
 // New prepares a machine that is switched off. It keeps its files in the new folder dir, whose path must be short
@@ -43,11 +45,15 @@ func New(ctx context.Context, l *lab.Lab, number int, image Image, dir string) (
 	if err := run(ctx, l.Wrap(number, []string{"sh", "-c", bridge})...); err != nil {
 		return nil, err
 	}
+	processor, err := nextProcessor()
+	if err != nil {
+		return nil, err
+	}
 	root, err := image.copyRoot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	m.root = root
+	m.root, m.processor = root, processor
 	return m, run(ctx, "mkfs.ext4", "-q", m.file("data.img"), "1G")
 }
 
@@ -78,7 +84,8 @@ func (m *Machine) Boot(ctx context.Context, withData bool) error {
 	defer func() { _ = console.Close() }() // the kernel has its own copy
 	// The kernel needs the C library of its own suite. `ip netns exec` gives the mount a namespace.
 	const start = `mount --bind "$0/ld-linux-x86-64.so.2" /lib64/ld-linux-x86-64.so.2 && LD_LIBRARY_PATH=$0 exec "$@"`
-	args := m.lab.Wrap(m.number, append([]string{"sh", "-c", start, m.image.file("lib")}, m.kernel(withData)...))
+	wrapper := []string{"taskset", "-c", strconv.Itoa(m.processor), "sh", "-c", start, m.image.file("lib")}
+	args := m.lab.Wrap(m.number, append(wrapper, m.kernel(withData)...))
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = m.dir, console, console
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // at its end, the kernel signals its whole process group

@@ -45,6 +45,12 @@ func BuildPackage(ctx context.Context, source, version, deb string) error {
 	return run(ctx, "dpkg-deb", "--build", "--root-owner-group", "-Znone", tree, deb)
 }
 
+// BuildDist runs `make dist` into a new folder, with the programs of BuildPackage and only for this machine.
+func BuildDist(ctx context.Context, repository, version, address, key, folder string) error {
+	return run(ctx, "make", "-C", repository, "dist", "VERSION="+version, "DIST="+folder, "INSTAR_RELEASES="+address,
+		"INSTAR_SIGNING_KEY="+key, "PLATFORMS=linux/"+runtime.GOARCH, "PROGRAMS="+strings.Join(programs, " "))
+}
+
 // ReleasedPackage returns the file with the package of an earlier commit. It is built once for each machine.
 func ReleasedPackage(ctx context.Context, repository, commit string) (string, error) {
 	cache, err := os.UserCacheDir()

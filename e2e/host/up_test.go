@@ -155,7 +155,8 @@ func TestAddingAMachine(t *testing.T) {
 	s.run(`iptables -A INPUT -p tcp --syn -s "${SSH_CONNECTION%% *}" -j DROP; rpm -i rpmbuild/RPMS/*/instar-*-1.*.rpm`)
 
 	l.run("instar cluster up -plan ops@n2 n1", "+ write") // rpm knows that the configuration is unchanged
-	s.run(`rpm -e instar`)
+	// rpm 6 has this setting by default.
+	s.run(`rpm -e instar; mkdir -p /etc/rpm; echo '%_pkgverify_level all' >/etc/rpm/macros.verify`)
 	l.run("instar cluster up -yes -package 1.rpm -network "+s.Address()+"/24 ops@n2 n1", "has 2 nodes")
 	l.fails("instar cluster upgrade -yes 2.rpm", "ops@n1: its instar was not installed from a package of this format")
 	l.run("instar cluster upgrade -yes 2.rpm ops@n2", "n2: ready", "not upgraded: n1")

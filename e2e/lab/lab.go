@@ -48,6 +48,9 @@ type Lab struct {
 // link is the connection from one host to another, in one direction.
 type link struct{ from, to int }
 
+// Clients is the number of the host on which WrapClient runs commands.
+const Clients = clients
+
 // New creates the hosts 1 to n, and one for clients. If there is an error, it removes everything.
 func New(ctx context.Context, n int) (*Lab, error) {
 	if n >= clients {
