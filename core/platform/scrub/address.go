@@ -10,7 +10,7 @@ var (
 	// login matches the password before a host. It ends at the last @, because it may have any character unescaped.
 	login = regexp.MustCompile(`^(?:.*?://[^:@]*:(.*)|[^\s:=]*:([^/:].*))@`)
 
-	passwordKey = regexp.MustCompile(`(?i)(?:password|passwd|pwd|secret|token|key|sig)\s*=`)
+	passwordKey = regexp.MustCompile(`(?i)(?:password|passwd|passphrase|[_-]pass|pwd|secret|token|key|sig)\s*=`)
 	// nextKey ends a password in a connection string. After any other name, the password may go on.
 	nextKey = regexp.MustCompile(`(?i)[\s;&](?:host|hostaddr|port|server|database|dbname|user|user id|uid|sslmode|` +
 		`sslcert|sslrootcert|connect_timeout|application_name|options|search_path|target_session_attrs)\s*=`)
