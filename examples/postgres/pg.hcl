@@ -40,6 +40,10 @@ service "pg" {
   ensemble {
     size        = 3
     backup_from = "standby"
+
+    # A recovery must also work while a machine is dead.
+    allow_together = var.recovery != null
+
     primary "command" {
       command  = ["sh", "-c", "${local.api}/primary"]
       interval = "10s"
