@@ -19,7 +19,7 @@ func TestArchiveInADirectory(t *testing.T) {
 	// Only this test starts the tasks.
 	commands := guide(t, "Starting the archive", "sh")
 	s.shell(`sed -i 's/archive ? "[^"]*"/archive ? "0 0 1 1 *"/' pg.hcl
-		echo archive-timeout=20 >>pgbackrest.conf; chown postgres ` + dir)
+		printf 'archive-timeout=20\nrepo1-retention-diff=1\n' >>pgbackrest.conf; chown postgres ` + dir)
 	s.shell(guide(t, "A shared directory instead of S3", "sh")[0])
 	s.must(s.DeployWithArchive(t.Context()))
 	s.shell(commands[1])
@@ -41,6 +41,10 @@ func TestArchiveInADirectory(t *testing.T) {
 		s.wantFailure(check, "has a gap")
 		s.wantFailure(commands[1], "has a gap")
 		s.shell("instar task run pg archive-backup; " + check)
+	})
+	s.step("retention", func(s *site) {
+		older := strings.TrimSpace(s.shell("ls -d " + dir + "/backup/pg_1/*D"))
+		s.shell("instar task run pg archive-backup; test ! -e " + older + "\n" + commands[1])
 	})
 	s.step("restored", func(s *site) {
 		s.shell(`name=$(instar volume snapshot pg | grep -Eo '[0-9]{8}t[0-9]{6}z' | sed -n 1p)
