@@ -135,7 +135,7 @@ var outerRules = []Rule{
 			"core", "cmd/instar/...", "cmd/internal/...",
 			// A declaration is validated by the packages that use it.
 			"core/scale", "core/policy", "core/decide/measure", "core/decide/signature", "core/decide/patch",
-			"core/decide/calendar", "core/decide/crontab", "core/internal/filters",
+			"core/decide/calendar", "core/decide/crontab", "core/decide/undo", "core/internal/filters",
 			// An image is built for the nodes that meet its constraints, and a forwarded port has two alike ends.
 			"core/decide/place", "core/platform/tunnel",
 			// It derives the changes of a record itself, because older daemons do not.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/undo"
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
@@ -16,7 +17,7 @@ func Abort(v View, reason string) (Change, error) {
 	r := v.currentRollout()
 	if r == nil {
 		return Change{}, core.Errorf(core.CodeConflict, "service %q has no rollout in progress", name).
-			WithObject(core.KindService, name).WithHint("roll back with `instar rollback %s`", name)
+			WithObject(core.KindService, name).WithHint("`instar service history %s` lists its revisions", name)
 	}
 	conflict := func(format string, args ...any) *core.Error {
 		return core.Errorf(core.CodeConflict, format, args...).WithObject(core.KindRollout, r.ID())
@@ -27,7 +28,7 @@ func Abort(v View, reason string) (Change, error) {
 	case r.Phase == core.RolloutRetiring:
 		return Change{}, conflict("rollout %s is complete: revision %d serves, and revision %d is only kept warm",
 			r.ID(), r.To, r.From).
-			WithHint("roll back with `instar rollback %s`", name)
+			WithHint("%s", undo.Hint(r, v.Service.Active))
 	case r.Phase == core.RolloutRollingBack, r.AbortAsked != "":
 		return Change{Service: v.Service, Goal: r.From, Note: fmt.Sprintf("rollout %s is rolling back already", r.ID())}, nil
 	case r.Phase >= core.RolloutSwitching && r.From == 0:

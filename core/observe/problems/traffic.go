@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/undo"
 	"github.com/instarhq/instar/core/observe/hosts"
 	"github.com/instarhq/instar/core/state"
 )
@@ -97,7 +98,11 @@ func requestRisks(v *state.View, reports []hosts.Report, now time.Time) (out []c
 			total, failed = total+reports[i].Requests[name].Total, failed+reports[i].Requests[name].Failed
 		}
 		if failed >= minFailedRequests && failed >= total*minFailedShare {
-			hint := fmt.Sprintf("read `instar logs %s`; if a deploy has caused it: instar rollback %s", name, name)
+			hint := fmt.Sprintf("read `instar logs %s`", name)
+			newest, _ := state.Rollouts.Get(v, core.RolloutID(name, svc.Rollouts))
+			if back := undo.Hint(&newest, svc.Active); back != "" {
+				hint += "; if a deploy has caused it, " + back
+			}
 			if hasJustMoved(v, name, now) {
 				hint = "it had no instance while its data went to another node; this ends a minute after it serves again"
 			}

@@ -78,7 +78,7 @@ func (u commands) abortNamed(c *cli.Context, api *client.Client, name string) er
 	}
 	if service.Rollout == nil || service.Rollout.Rollout.Phase.Done() {
 		return ui.Usage("service %q has no rollout in progress", name).
-			WithHint("to undo the latest one: instar rollback %s", name)
+			WithHint("`instar service history %s` lists the revisions to which you can roll back", name)
 	}
 	return u.rolloutAbort(c, api, service.Rollout.Rollout.ID())
 }

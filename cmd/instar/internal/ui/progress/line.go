@@ -6,6 +6,7 @@ import (
 
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/undo"
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
@@ -85,23 +86,10 @@ func describeWarm(r *core.Rollout, p *core.Progress) string {
 	}
 
 	text := fmt.Sprintf("revision %d stays warm until %s", r.From, table.Clock(p.KeepUntil))
-	if command := returnCommand(r); command != "" {
+	if command := undo.Command(r); command != "" {
 		text += "; to return to it: " + command
 	}
 	return text
-}
-
-// returnCommand returns the command that undoes a rollout; empty: there is none.
-func returnCommand(r *core.Rollout) string {
-	switch {
-	case r.Environment != nil && r.Kind == core.RolloutRollback:
-		return "" // only an apply returns all services to the newer revisions
-	case r.Environment != nil:
-		return "instar rollback -environment " + r.Environment.Name
-	case r.Kind == core.RolloutRollback: // without -to, the command would change nothing
-		return fmt.Sprintf("instar rollback %s -to %d", r.Service, r.From)
-	}
-	return "instar rollback " + r.Service
 }
 
 // describeProgress says how far the current phase is; empty: that cannot be counted.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/undo"
 )
 
 // marks before a phase.
@@ -46,7 +47,7 @@ func Lines(v *core.RolloutView, now time.Time, style table.Style) []string {
 	if v.Progress.Waiting != "" && !r.Phase.Done() {
 		out = append(out, style.Faint("   waiting: ")+table.Clean(v.Progress.Waiting))
 	}
-	if command := returnCommand(r); r.Phase == core.RolloutRetiring && command != "" {
+	if command := undo.Command(r); r.Phase == core.RolloutRetiring && command != "" {
 		out = append(out, style.Faint("   to return to it: ")+command)
 	}
 	if !r.Phase.Done() {
