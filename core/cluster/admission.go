@@ -232,7 +232,7 @@ func (c *Cluster) checkReachable(ctx context.Context, request *joinRequest) erro
 func (c *Cluster) checkToken(r state.Reader, request *joinRequest) (core.JoinToken, error) {
 	denied := func(reason string) error {
 		return core.Errorf(core.CodeDenied, "the join token %s", reason).
-			WithHint("instar cluster token create, on a member, makes a new one")
+			WithHint("`instar cluster token create`, on a member, makes a new one")
 	}
 	var secret token.Secret
 	t, ok := state.JoinTokens.Get(r, request.Token)

@@ -164,7 +164,7 @@ func clusterOf(r state.Reader) (core.Cluster, bool) { return state.Clusters.Get(
 
 func errStandalone() error {
 	return core.Errorf(core.CodeConflict, "this node is standalone, not a member of a cluster").
-		WithHint("instar cluster init lets other machines join it; instard needs a cluster block in its " +
+		WithHint("`instar cluster init` lets other machines join it; instard needs a cluster block in its " +
 			"configuration for that")
 }
 

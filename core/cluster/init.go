@@ -14,7 +14,7 @@ func (c *Cluster) Init(ctx context.Context, meta core.Meta) (core.Joined, error)
 		if c.phase() == PhaseMember {
 			return core.Joined{}, core.Errorf(core.CodeConflict, "node %q is already a member of the cluster %q",
 				c.cfg.Node, c.cfg.Raft.ClusterName()).
-				WithHint("instar cluster token create makes a token for other machines to join")
+				WithHint("`instar cluster token create` makes a token for other machines to join")
 		}
 		return c.joined(), c.updateRecord(c.setMember)
 	}

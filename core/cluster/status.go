@@ -75,7 +75,7 @@ func standaloneStatus(out core.ClusterStatus, own core.Replica, address string) 
 	out.Risks = []core.Risk{{
 		Code:     core.ProblemSingleVoter,
 		Severity: core.SeverityNotice, Node: own.Node, Message: "this node is standalone: other machines cannot join it",
-		Hint: "instar cluster init makes it a cluster; instard needs a cluster block in its configuration for that",
+		Hint: "`instar cluster init` makes it a cluster; instard needs a cluster block in its configuration for that",
 	}}
 	return out
 }

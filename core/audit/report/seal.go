@@ -111,7 +111,7 @@ func digest(data []byte) string {
 func Open(file []byte) (*File, error) {
 	no := func(why string) (*File, error) {
 		return nil, core.Errorf(core.CodeInvalid, "this is not an instar report: %s", why).
-			WithHint("instar report create makes one")
+			WithHint("`instar report create` makes one")
 	}
 	text, _ := textfile.Decode(file) // nil if it is not text
 	text = bytes.TrimLeft(text, " \t\r\n")

@@ -85,7 +85,7 @@ func (f *Facts) ofRepository() []core.Risk {
 
 func (f *Facts) ofSchedules() (out []core.Risk) {
 	schedules := maps.Collect(state.Schedules.All(f.View))
-	const inspect = "instar snapshot schedule list shows its state"
+	const inspect = "`instar snapshot schedule list` shows its state"
 	for _, name := range slices.Sorted(maps.Keys(schedules)) {
 		s := schedules[name]
 		if s.Last == nil {

@@ -58,7 +58,7 @@ func snapshotRisks(v *state.View) (out []core.Risk) {
 		}
 		places[schedule.Place()] = schedule
 		if f := schedule.Failing; f != nil {
-			hint := "instar snapshot schedule list shows the latest snapshot"
+			hint := "`instar snapshot schedule list` shows the latest snapshot"
 			if schedule.Volumes {
 				hint += "; for a volume that you save in another way, set the schedule again with -accept-missing SERVICE/VOLUME"
 			}

@@ -77,7 +77,7 @@ func policyRisks(v *state.View, now time.Time) []core.Risk {
 	for _, r := range state.Refusals.All(v) {
 		if r.By == "autoscaler" && now.Sub(r.At).Abs() < refusalAge {
 			out = append(out, about(r.Policy, serviceRisk(r.Service, core.ProblemPolicyBlocksScaling, core.SeverityWarning,
-				fmt.Sprintf("instar policy except %s %s -for 24h -reason TEXT lets it scale", r.Policy, r.Service),
+				fmt.Sprintf("`instar policy except %s %s -for 24h -reason TEXT` lets it scale", r.Policy, r.Service),
 				"policy %s prevents service %s from scaling: %s", r.Policy, r.Service, r.Message)))
 		}
 	}

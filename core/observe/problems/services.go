@@ -140,7 +140,7 @@ func (f *Finder) imbalanceRisk(v *state.View) []core.Risk {
 		return nil
 	}
 	return []core.Risk{risk(core.ProblemImbalance, core.SeverityNotice,
-		"instar service rebalance lists the moves, and makes them",
+		"`instar service rebalance` lists the moves, and makes them",
 		"instances are spread unevenly: %s has %d, %s has %d", fullest, on[fullest], emptiest, on[emptiest])}
 }
 

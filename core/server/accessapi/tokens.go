@@ -246,7 +246,7 @@ func (h *Tokens) newToken(ctx context.Context, in *createTokenInput) (core.Token
 	}
 	if h.SignClient == nil {
 		return core.Token{}, "", core.Errorf(core.CodeUnsupported, "node %q has no CA to sign a certificate", h.Node).
-			WithHint("instar cluster init makes one; without -certificate a token works on any node")
+			WithHint("`instar cluster init` makes one; without -certificate a token works on any node")
 	}
 	t.Principal, t.Secret = "cert:"+b.Name, ""
 	if t.Expires.IsZero() {

@@ -113,7 +113,7 @@ func (u commands) drainWait(c *cli.Context, api *client.Client, node string, ser
 			return u.Show(c, v, func() error { u.Say("%s\n", drainText(&v)); return nil })
 		case err == nil && v.Drain == nil:
 			return ui.Failed("node %s is not being drained: the drain was cancelled", node).
-				WithHint("instar node drain %s starts it again", node)
+				WithHint("`instar node drain %s` starts it again", node)
 		case err == nil && hasOnlyVolumes(&v) && !v.Drain.Interrupt:
 			return ui.Failed("%s", drainText(&v)).
 				WithHint("remove the cause, and the drain moves the data. If the node comes back with its disks: "+

@@ -254,7 +254,7 @@ func (u commands) volumeSnapshotRemove(c *cli.Context) error {
 func volumeSnapshotName(c *cli.Context) (service, name string, err error) {
 	if c.NArg() != 2 {
 		return "", "", ui.Usage("expected two arguments (service and snapshot), got %d", c.NArg()).
-			WithHint("instar volume snapshot list shows the snapshots")
+			WithHint("`instar volume snapshot list` shows the snapshots")
 	}
 	return c.Args().First(), c.Args().Get(1), nil
 }
