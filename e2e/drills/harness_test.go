@@ -13,6 +13,7 @@ import (
 	"github.com/instarhq/instar/e2e/harness"
 	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/restickeys"
 )
 
 const processTarget = "compute \"process\" \"local\" {}\n"
@@ -21,6 +22,7 @@ const processTarget = "compute \"process\" \"local\" {}\n"
 type site struct {
 	*harness.Cluster
 	repository, password string
+	programs             string // the first directory in its PATH; empty: it has none of its own
 }
 
 // newSite starts instard, after the words of a wrapper.
@@ -29,18 +31,37 @@ func newSite(t *testing.T, config string, wrapper ...string) *site {
 	need.Root(t)
 	need.Processor(t)
 	file := harness.Declare(t, "node { name = \"n1\" }\ntraffic \"proxy\" \"edge\" {}\n"+config)
-	wrap := func(command []string) []string { return slices.Concat(wrapper, command) }
+	programs, path := ownPath(t)
+	wrap := func(command []string) []string { return slices.Concat(path, wrapper, command) }
 
 	s := &site{Cluster: harness.StartCluster(t, node.Options{Config: file, Wrap: wrap}, func(string) {})}
 	s.repository, s.password = harness.ResticPlace(t)
+	s.programs = programs
 	return s
+}
+
+// ownPath returns an empty directory, and the words that put it first into the PATH of a command.
+func ownPath(t *testing.T) (dir string, words []string) {
+	dir = t.TempDir()
+	return dir, []string{"env", "PATH=" + dir + ":" + os.Getenv("PATH")}
 }
 
 // backUp opens the repository, and makes the first backup.
 func (s *site) backUp(flags ...string) {
 	s.Helper()
-	s.Must(append([]string{"backup", "init", s.repository, "-password-file", s.password}, flags...)...)
+	s.initBackups(flags...)
 	s.Must("backup", "create")
+}
+
+// initBackups opens a new repository. In a directory, its keys are cheap to open.
+func (s *site) initBackups(flags ...string) {
+	s.Helper()
+	if s.programs != "" && filepath.IsAbs(s.repository) {
+		keys, err := restickeys.Create(s.repository, harness.ResticPassword, s.programs)
+		harness.FailOn(s.T, err)
+		defer func() { harness.FailOn(s.T, keys.Close()) }()
+	}
+	s.Must(append([]string{"backup", "init", s.repository, "-password-file", s.password}, flags...)...)
 }
 
 // expect runs the client, and checks its exit code, its output, and that no sandbox is left.

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -109,7 +110,7 @@ func eachSurvivor(visit func(v *survivor, driver, name string, port int)) {
 }
 
 // startMachine starts a node with a network and an empty engine of its own.
-func startMachine(t *testing.T, name, disk string) (*harness.Cluster, *dockertest.Engine) {
+func startMachine(t *testing.T, name, disk string) (*site, *dockertest.Engine) {
 	engine, err := dockertest.StartSparing(context.Background(), "--userland-proxy=false")
 	dockertest.Need(t, err)
 	t.Cleanup(func() { harness.FailOn(t, engine.Stop()) })
@@ -121,10 +122,12 @@ compute "docker" "local" {
   endpoint = %q
   address  = %q
 }`, name, disk, engine.Endpoint, engine.Address))
+	programs, path := ownPath(t)
 	wrap := func(command []string) []string {
-		return append([]string{"nsenter", "--net=" + engine.Namespace()}, command...)
+		return slices.Concat(path, []string{"nsenter", "--net=" + engine.Namespace()}, command)
 	}
-	return harness.StartCluster(t, node.Options{Config: config, Wrap: wrap}, func(string) {}), engine
+	cluster := harness.StartCluster(t, node.Options{Config: config, Wrap: wrap}, func(string) {})
+	return &site{Cluster: cluster, programs: programs}, engine
 }
 
 // openSurvivors starts all services. They get their rows afterwards, so only a restore can put those on their pages.
@@ -157,9 +160,8 @@ func openSurvivors(t *testing.T, disk string) *site {
 		harness.ScriptIn(t, filepath.Join(disk, driver), "echo "+name+" >"+dir+"/rows")
 	})
 
-	s := &site{Cluster: old}
-	s.repository, s.password = harness.ResticPlace(t)
-	return s
+	old.repository, old.password = harness.ResticPlace(t)
+	return old
 }
 
 // A service that passes a drill without a remark answers a customer with its data, after the restore on an empty

@@ -63,7 +63,7 @@ func TestUnsavedIsNamedAndConcealed(t *testing.T) {
 		s.Must("apply", "-yes", scripted(t, name, parts[0], parts[1]))
 	}
 	harness.ScriptIn(t, s.Node.DataDir(), "ln -s "+wal+" volumes/db/data/1/pg_wal")
-	s.Must("backup", "init", s.repository, "-password-file", s.password)
+	s.initBackups()
 
 	link := fmt.Sprintf(`the link "pg_wal" in volume data leads to %q, which is in no backup`, wal)
 	named := []string{link, "its declaration names " + other + "/rows", "it reads " + other + "/fonts"}

@@ -50,11 +50,14 @@ func (b *BackedUp) InVolume(script string) string {
 	return ScriptIn(b.T, b.Volume(), script)
 }
 
+// ResticPassword is the password in the file of ResticPlace.
+const ResticPassword = "open sesame"
+
 // ResticPlace returns the address of a repository, and a file with its password as Windows saves it.
 func ResticPlace(t *testing.T) (repository, passwordFile string) {
 	need.Program(t, "restic")
 	dir := t.TempDir()
-	FailOn(t, os.WriteFile(filepath.Join(dir, "password"), []byte("\ufeffopen sesame\r\n"), 0o600))
+	FailOn(t, os.WriteFile(filepath.Join(dir, "password"), []byte("\ufeff"+ResticPassword+"\r\n"), 0o600))
 	return filepath.Join(dir, "repository"), filepath.Join(dir, "password")
 }
 

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/instarhq/instar/e2e/restickeys"
 )
 
 const password = "open sesame"
@@ -21,8 +23,7 @@ const password = "open sesame"
 // store is the repository of backups. The judge reads it with restic alone.
 type store struct {
 	dir    string
-	master key
-	pipes  [2]*os.File
+	keys   *restickeys.Store
 	repair func() error // ends its fault; nil: it has none
 
 	files   []string            // of its snapshots, at the last reading
@@ -190,4 +191,18 @@ func (p *player) judgeDrill(s Step, r result) error {
 		return violated("drill", "%s serves, but the drill of its new backup fails: %s%s", db, r.stdout, r.stderr)
 	}
 	return nil
+}
+
+// createStore makes an empty repository.
+func (w *world) createStore() (err error) {
+	w.store = store{dir: w.file("backups"), writes: map[string][]string{}}
+	w.store.keys, err = restickeys.Create(w.store.dir, password, w.file("path"))
+	return err
+}
+
+func (s *store) close() error {
+	if s.keys == nil {
+		return nil
+	}
+	return errors.Join(s.heal(), s.keys.Close())
 }

@@ -1,4 +1,6 @@
-package simulate
+// Package restickeys makes repositories whose keys are cheap to open. Each call of restic spends half a second on its
+// password, which would be most of the work of a test, and no flag changes that.
+package restickeys
 
 import (
 	"bufio"
@@ -17,9 +19,6 @@ import (
 	"golang.org/x/crypto/poly1305" //nolint:staticcheck // restic's format needs it
 	"golang.org/x/crypto/scrypt"
 )
-
-// Each call of restic spends half a second on its password, which would be most of the work of a history. No flag
-// changes that. So the store gets key files that are cheap to open.
 
 // resticScript is first in the PATH of the nodes. It leaves everything to restic but the writing of a key file.
 const resticScript = `#!/bin/sh
@@ -47,23 +46,30 @@ func (k *key) seal(text []byte) []byte {
 	return slices.Concat(nonce, sealed, tag[:])
 }
 
-// createStore makes an empty repository.
-func (w *world) createStore() error {
-	w.store = store{dir: w.file("backups"), writes: map[string][]string{}}
-	_, _ = rand.Read(w.store.master[:]) // it never fails
-	for _, name := range []string{"keys", "data", "index", "locks", "snapshots", "../path"} {
-		if err := os.MkdirAll(filepath.Join(w.store.dir, name), 0o700); err != nil {
-			return err
+// Store is a repository in a directory.
+type Store struct {
+	dir, script string
+	master      key
+	pipes       [2]*os.File
+}
+
+// Create makes an empty repository. Until Close, the keys that a node adds are cheap, too, if the directory programs is
+// the first in its PATH.
+func Create(dir, password, programs string) (*Store, error) {
+	s := &Store{dir: dir, script: filepath.Join(programs, "restic")}
+	_, _ = rand.Read(s.master[:]) // it never fails
+	for _, name := range []string{"keys", "data", "index", "locks", "snapshots"} {
+		if err := os.MkdirAll(filepath.Join(dir, name), 0o700); err != nil {
+			return nil, err
 		}
 	}
 
 	config := fmt.Appendf(nil, `{"version":2,"id":"%064x","chunker_polynomial":"3da3358b4dc173"}`, 1)
-	return errors.Join(w.store.addKey(password),
-		os.WriteFile(w.file("backups/config"), w.store.master.seal(config), 0o600),
-		w.store.serveKeys(w.file("path/restic")))
+	return s, errors.Join(s.addKey(password), os.WriteFile(filepath.Join(dir, "config"), s.master.seal(config), 0o600),
+		os.MkdirAll(programs, 0o700), s.serveKeys())
 }
 
-func (s *store) addKey(password string) error {
+func (s *Store) addKey(password string) error {
 	var master struct {
 		Encrypt []byte
 		MAC     struct{ K, R []byte }
@@ -87,8 +93,8 @@ func (s *store) addKey(password string) error {
 }
 
 // serveKeys answers resticScript through two named pipes, until the store is closed.
-func (s *store) serveKeys(script string) error {
-	for i, path := range []string{script + ".in", script + ".out"} {
+func (s *Store) serveKeys() error {
+	for i, path := range []string{s.script + ".in", s.script + ".out"} {
 		if err := syscall.Mkfifo(path, 0o600); err != nil {
 			return err
 		}
@@ -104,7 +110,10 @@ func (s *store) serveKeys(script string) error {
 			fmt.Fprintln(s.pipes[1], s.addKey(lines.Text()) == nil)
 		}
 	}()
-	return os.WriteFile(script, []byte(resticScript), 0o700)
+	return os.WriteFile(s.script, []byte(resticScript), 0o700)
 }
 
-func (s *store) close() error { return errors.Join(s.heal(), s.pipes[0].Close(), s.pipes[1].Close()) }
+// Close leaves the repository to restic alone.
+func (s *Store) Close() error {
+	return errors.Join(os.Remove(s.script), s.pipes[0].Close(), s.pipes[1].Close())
+}
