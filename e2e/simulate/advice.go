@@ -37,10 +37,22 @@ func commandsIn(text string) (steps []Step) {
 
 // adviceIn returns the commands of a text whose conditions hold, such as "if it is lost".
 func (p *player) adviceIn(ctx context.Context, text string) []Step {
-	return slices.DeleteFunc(commandsIn(text), func(s Step) bool {
-		_, isPossible := p.expand(ctx, s)
-		return !isPossible || s.has("cluster") && !s.has(p.lostNode()) || s.has("drain") && !s.has("-undo")
-	})
+	return slices.DeleteFunc(commandsIn(text), func(s Step) bool { return !p.isAdvisable(ctx, s) })
+}
+
+// isAdvisable reports whether the condition holds under which instar recommends a command. The operator never gives up
+// the data of the witness.
+func (p *player) isAdvisable(ctx context.Context, s Step) bool {
+	switch {
+	case s.has("cluster") && s.has("remove"):
+		return s.has(p.lostNode())
+	case s.has("drain"):
+		return s.has("-undo")
+	case s.has("volume") && s.Words[1] == "remove":
+		return s.has(db + "/more")
+	}
+	_, isPossible := p.expand(ctx, s)
+	return isPossible
 }
 
 // typeAside types a command that is no line of the history, and waits for its end.
@@ -71,6 +83,7 @@ func (p *player) followRefusal(ctx context.Context, s Step, refusal result) erro
 			return nil
 		}
 
+		p.offered = nil
 		r, err := p.typeAside(ctx, advice[0])
 		hasFault := !p.isHealed() || len(p.full) > 0 || p.store.repair != nil
 		switch {

@@ -24,3 +24,22 @@ func TestCommandsInAdvice(t *testing.T) {
 		}
 	}
 }
+
+func TestHintsInOutput(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		"to return to it: instar rollback web -to 2\n✔ done":   "rollback web -to 2",
+		"`instar policy show p` shows it (instar status web)":  "policy show p, status web",
+		"first: instar apply web.hcl. Then instar wait web.":   "apply web.hcl, wait web",
+		"`instar policy except p web -reason TEXT`":            "policy except p web -reason hint",
+		"instard runs; for another one: instar rollback -to N": "rollback -to 1",
+	} {
+		var lines []string
+		for _, h := range hintsIn(Step{}, text) {
+			lines = append(lines, h.line())
+		}
+		if got := strings.Join(lines, ", "); got != want {
+			t.Errorf("%s: got %q, want %q", text, got, want)
+		}
+	}
+}

@@ -29,8 +29,16 @@ type drawer struct {
 }
 
 // Draw returns the history of a seed. An odd one is a bad day, and every second other one has three nodes.
-// isReleased omits what level 7 lacks.
+// isReleased omits what level 7 lacks. In the second half of each eight seeds, the operator obeys all hints.
 func Draw(seed uint64, isReleased bool) History {
+	h := drawSteps(seed, isReleased)
+	if seed%8 >= 4 && !isReleased {
+		return withHints(h)
+	}
+	return h
+}
+
+func drawSteps(seed uint64, isReleased bool) History {
 	d := &drawer{Rand: rand.New(rand.NewPCG(seed, 0)), History: History{Nodes: 1}, isReleased: isReleased}
 	if seed%2 == 1 && !isReleased {
 		return d.drawBadDay()

@@ -148,6 +148,10 @@ var operations = []operation{
 	{name: "clock-right", cause: (*world).clockRight},
 	{name: "heal", cause: (*world).heal},
 	{name: "sleep", cause: (*world).sleep},
+	{name: "type-hints", isRoutine: true},
+
+	// Only hints lead to this.
+	{name: "policy except", promise: func(c *claim) { c.hasPolicy = false }},
 
 	// Only bad days have these.
 	{name: "cluster remove", uses: "remove-member"},

@@ -45,6 +45,11 @@ type player struct {
 	// hasUnfinished: a command has returned before its work was done, and that may still stop a service.
 	hasUnfinished bool
 	namedLosses   []string // the failovers whose loss the status has named
+
+	offered []hint            // by the last command, and not typed yet
+	unread  []*claim          // have ended in the background
+	helps   map[string]result // by command line
+	obeyed  map[string]int    // by the help of the command
 }
 
 // command is a step that has begun.
@@ -58,7 +63,8 @@ func Play(ctx context.Context, config Config, h History) (_ Outcome, err error) 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	p := &player{judge: newJudge(), out: config.Out, variables: map[string]string{}, answers: map[string]bool{}}
-	p.isBadDay, p.backups = h.IsBadDay, map[string]string{}
+	p.isBadDay, p.backups, p.helps = h.IsBadDay, map[string]string{}, map[string]result{}
+	p.obeyed = map[string]int{}
 	p.stepLimit = cmp.Or(config.CommandLimit, commandLimit)
 	if h.IsBadDay { // its later steps need the backups of the earlier ones
 		p.stepLimit = cmp.Or(config.CommandLimit, time.Minute)
@@ -98,7 +104,14 @@ func (p *player) step(ctx context.Context, s Step) error {
 	if err := p.collect(false); err != nil {
 		return err
 	}
+	if err := p.readLateHints(ctx); err != nil {
+		return err
+	}
+
 	o, c := operationOf(s), &claim{}
+	if o.name != "type-hints" {
+		p.offered = nil
+	}
 	typed, isPossible := p.expand(ctx, s)
 	var err error
 	switch {
@@ -116,9 +129,11 @@ func (p *player) step(ctx context.Context, s Step) error {
 		p.Succeeded = append(p.Succeeded, s)
 	default:
 		c, err = p.typeCommand(ctx, s, typed)
+		if err == nil {
+			err = p.readHints(ctx, s, c.result)
+		}
 		if err == nil && p.isBadDay {
-			err = errors.Join(p.judgeDrill(s, c.result), p.typeLookingHints(ctx, s, c.result.stderr),
-				p.followRefusal(ctx, s, c.result))
+			err = errors.Join(p.judgeDrill(s, c.result), p.followRefusal(ctx, s, c.result))
 		}
 	}
 	if err != nil {
@@ -146,6 +161,8 @@ func (p *player) routine(ctx context.Context, name, argument string) error {
 			return nil
 		}
 		return p.damageCopy(ctx, argument)
+	case "type-hints":
+		return p.typeHints(ctx)
 	case "await-copy":
 		return p.awaitCopy(ctx)
 	}
@@ -254,6 +271,8 @@ func (p *player) finish(s Step, r result, isAlone bool) (*claim, error) {
 		return c, violated("panic", "%s", r.stderr)
 	case s.has("secret") && strings.Contains(r.stderr, "needs a confirmation"):
 		return c, nil // a deployer has chosen services that would get the value, and the operator declines
+	case strings.Contains(cause, "the recovery key"):
+		return c, nil // it was made on a hint, and a history cannot keep it
 	case r.exit == exitUsage && !strings.Contains(cause, "has no rollout"):
 		return c, fmt.Errorf("the operator has mistyped %q: %s", s, r.stderr)
 	case r.exit != 0:
@@ -279,7 +298,8 @@ func (p *player) collect(all bool) (failures error) {
 		if !all && len(c.ended) == 0 {
 			return false
 		}
-		_, err := p.finish(c.Step, <-c.ended, false)
+		ended, err := p.finish(c.Step, <-c.ended, false)
+		p.unread = append(p.unread, ended)
 		failures = errors.Join(failures, err)
 		return true
 	})

@@ -61,6 +61,11 @@ func (c *claim) toAny(service string) {
 
 // steers is for commands that return before their rollout has ended.
 func steers(c *claim) {
+	if c.service() == "" { // a hint names the rollout
+		returns(c)
+		return
+	}
+
 	c.isFinal = false
 	c.toAny(c.service())
 	if c.service() == web {
@@ -112,8 +117,11 @@ func scales(c *claim) {
 }
 
 func deletes(c *claim) {
-	s := c.services[c.service()]
-	s.exists, s.wasGone, c.silent = false, true, []string{c.service()}
+	for _, name := range c.Words {
+		if s := c.services[name]; s != nil {
+			s.exists, s.wasGone, c.silent = false, true, append(c.silent, name)
+		}
+	}
 }
 
 func setsPolicy(c *claim) { c.hasPolicy = c.hasPolicy || c.isFinal }
