@@ -115,6 +115,10 @@ func TestDirectPorts(t *testing.T) {
 	s.step("a node is no router", (*site).wantNoDetour)
 	s.step("firewall", (*site).followFirewallHint)
 	s.step("flush", func(s *site) {
+		const warning = "another program has changed the table"
+		if strings.Contains(s.Logs(), warning) {
+			s.Error("a node has written its table again without a cause")
+		}
 		s.on(s.idleMachine(), "nft list tables | grep 'ip instar-' | sed 's/^/delete /' | nft -f -")
 		s.wantDirectCalls(nodes)
 	})

@@ -58,7 +58,7 @@ func forgetFlows(isStale func(flow) bool) (err error) {
 	defer func() { err = errors.Join(err, unix.Close(socket)) }()
 
 	var stale []string
-	err = askConntrack(socket, flowGet, unix.NLM_F_DUMP, "", func(flow []byte) {
+	err = askNetfilter(socket, flowGet, unix.NLM_F_DUMP, "", func(flow []byte) {
 		if isStale(parseFlow(flow)) {
 			stale = append(stale, string(flow))
 		}
@@ -68,7 +68,7 @@ func forgetFlows(isStale func(flow) bool) (err error) {
 	}
 
 	for _, flow := range stale {
-		err := askConntrack(socket, flowDelete, unix.NLM_F_ACK, flow, func([]byte) {})
+		err := askNetfilter(socket, flowDelete, unix.NLM_F_ACK, flow, func([]byte) {})
 		if err != nil && !errors.Is(err, unix.ENOENT) {
 			return err
 		}
@@ -76,8 +76,8 @@ func forgetFlows(isStale func(flow) bool) (err error) {
 	return nil
 }
 
-// askConntrack sends a request about IPv4, and calls each with the attributes of each answer.
-func askConntrack(socket int, kind, flags uint16, attributes string, each func([]byte)) error {
+// askNetfilter sends a request about IPv4, and calls each with the attributes of each answer.
+func askNetfilter(socket int, kind, flags uint16, attributes string, each func([]byte)) error {
 	family := []byte{unix.AF_INET, unix.NFNETLINK_V0, 0, 0}
 	return askKernel(socket, kind, flags, append(family, attributes...), func(answer []byte) {
 		each(answer[len(family):])

@@ -24,6 +24,7 @@ type table struct {
 	mu      sync.Mutex // held while nft runs; before Links.mu
 	written string     // the latest definition
 	listed  string     // what nft has listed after that
+	intact  uint32     // the rulesGeneration in which nft has last listed the same
 
 	siblings map[netip.Addr]netip.Addr // the siblingAddresses that all UDP flows follow
 	called   map[netip.AddrPort]string // the instances to which shortcuts have led
@@ -153,16 +154,15 @@ func (l *Links) writeTable(ctx context.Context) (failure error) {
 	isRouted := d != nil && d.IsRouted
 	l.mu.Unlock()
 
-	list := "list table ip " + name + "\n"
+	tables := []string{"ip " + name}
 	if d != nil {
-		list += "list table inet " + name + "\n"
+		tables = append(tables, "inet "+name)
 	}
 	if isRouted {
 		defer func() { failure = errors.Join(failure, addNamesRoute()) }() // the guards must not wait for it
 	}
 	if wanted == l.table.written {
-		listed, err := nft(ctx, list)
-		if err == nil && listed == l.table.listed {
+		if l.table.isIntact(ctx, tables) {
 			return nil
 		}
 		if l.hasGuards() && ctx.Err() == nil {
@@ -170,13 +170,13 @@ func (l *Links) writeTable(ctx context.Context) (failure error) {
 				"avoid `nft flush ruleset`", "table", name)
 		}
 	}
-	l.table.written = ""
+	l.table.written, l.table.intact = "", 0
 	_, err := nft(ctx, wanted)
 	if err != nil {
 		return err
 	}
 	l.table.written = wanted
-	l.table.listed, _ = nft(ctx, list) // after an error, the next look writes the table again
+	l.table.listed, _ = listTables(ctx, tables) // after an error, the next look writes the table again
 
 	if len(siblings) > 0 && !maps.Equal(siblings, l.table.siblings) {
 		if err := forgetFormerSiblings(siblings); err != nil {
@@ -185,6 +185,21 @@ func (l *Links) writeTable(ctx context.Context) (failure error) {
 	}
 	l.table.siblings = siblings
 	return nil
+}
+
+// isIntact reports whether the kernel still has what was written.
+func (t *table) isIntact(ctx context.Context, tables []string) bool {
+	generation := rulesGeneration() // before nft, so that the next look sees a change in between
+	if generation != 0 && generation == t.intact {
+		return true
+	}
+
+	listed, err := listTables(ctx, tables)
+	if err != nil || listed != t.listed {
+		return false
+	}
+	t.intact = generation
+	return true
 }
 
 // tableName returns the name of the node's table; empty: it has none.

@@ -168,6 +168,19 @@ func nft(ctx context.Context, commands string, flags ...string) (string, error) 
 	return string(out), err
 }
 
+// listTables returns the rules of tables, which are named with their families. nft 1.0 cannot list two in one run.
+func listTables(ctx context.Context, tables []string) (string, error) {
+	var all strings.Builder
+	for _, table := range tables {
+		rules, err := nft(ctx, "list table "+table+"\n")
+		if err != nil {
+			return "", err
+		}
+		all.WriteString(rules)
+	}
+	return all.String(), nil
+}
+
 // The common reasons why names do not work on a machine.
 var (
 	ErrNotRoot = errors.New("instard does not run as root")
