@@ -110,10 +110,10 @@ func (d *apiDocument) describe(r *route.Route) string {
 	text := fmt.Sprintf("### %s\n\n%#q\n\n%s. %s", r.ID, r.Path, generated.Text(r.Summary), describeRoles(r.Roles))
 	hasVerb := r.Verb != "" && r.Verb != route.NoRecord
 	if hasVerb {
-		text += fmt.Sprintf(" Its record has the verb %#q.", r.Verb)
+		text += fmt.Sprintf(" Its audit verb is %#q.", r.Verb)
 	}
 	if r.DuringRecovery {
-		text += " It also works before a recovery is approved."
+		text += " It also works during a recovery."
 	}
 	var common, rows []string
 	lacking := slices.Clone(commonHeaders)
