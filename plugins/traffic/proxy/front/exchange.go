@@ -28,6 +28,7 @@ type exchange struct {
 	server *Server
 	flight route.Flight
 	up     *upstream.Conn
+	isTCP  bool          // it is a connection of a TCP route
 	http2  bool          // the request needs an endpoint that speaks HTTP/2
 	safe   bool          // a safe method without a body: the request may be sent twice
 	failed bool          // the head of the answer reports an error of the endpoint
@@ -187,6 +188,9 @@ func (x *exchange) dial(ctx context.Context, http2 bool) (*upstream.Conn, error)
 	}
 	if http2 {
 		return upstream.DialHTTP2(ctx, x.flight.Endpoint.Address, timeout)
+	}
+	if x.isTCP {
+		return upstream.DialStream(ctx, x.flight.Endpoint.Address, timeout)
 	}
 	return upstream.Dial(ctx, x.flight.Endpoint.Address, timeout)
 }

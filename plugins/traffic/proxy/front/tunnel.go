@@ -59,7 +59,7 @@ func (l *Listener) serveTCP(c *client, conn net.Conn, r *route.Route) {
 	if r == nil {
 		return
 	}
-	var x exchange
+	x := exchange{isTCP: true}
 	x.init(l.server, l.server.settings.Load().ConnectPatience, func() { _ = c.Close() }, nil)
 	now := time.Now()
 	x.begin(now)

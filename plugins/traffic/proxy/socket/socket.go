@@ -24,6 +24,12 @@ const maxCall = 128 << 10
 // Conn is a TCP connection. Deadlines, Close and concurrent calls work as with net.TCPConn.
 type Conn struct {
 	*net.TCPConn
+	calls calls
+}
+
+// calls reads and writes one socket.
+type calls struct {
+	conn    net.Conn
 	raw     syscall.RawConn
 	in, out transfer
 }
@@ -40,15 +46,25 @@ type transfer struct {
 // New wraps a connection, which can still be used directly.
 func New(tcp *net.TCPConn) *Conn {
 	raw, _ := tcp.SyscallConn() // fails only for nil
-	c := &Conn{TCPConn: tcp, raw: raw}
-	c.in.try, c.out.try = c.in.receive, c.out.send
+	c := &Conn{TCPConn: tcp}
+	c.calls.init(tcp, raw)
 	return c
 }
 
 // Read implements net.Conn.
-func (c *Conn) Read(p []byte) (int, error) {
+func (c *Conn) Read(p []byte) (int, error) { return c.calls.read(p) }
+
+// Write implements net.Conn.
+func (c *Conn) Write(p []byte) (int, error) { return c.calls.write(p) }
+
+func (c *calls) init(conn net.Conn, raw syscall.RawConn) {
+	c.conn, c.raw = conn, raw
+	c.in.try, c.out.try = c.in.receive, c.out.send
+}
+
+func (c *calls) read(p []byte) (int, error) {
 	if len(p) == 0 {
-		return c.TCPConn.Read(p)
+		return c.conn.Read(p)
 	}
 
 	n, err := c.in.run(c.raw.Read, p)
@@ -61,8 +77,7 @@ func (c *Conn) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// Write implements net.Conn.
-func (c *Conn) Write(p []byte) (int, error) {
+func (c *calls) write(p []byte) (int, error) {
 	n, err := c.out.run(c.raw.Write, p)
 	if err != nil {
 		return n, c.describe("write", err)
@@ -71,13 +86,14 @@ func (c *Conn) Write(p []byte) (int, error) {
 }
 
 // describe returns the error that package net would return.
-func (c *Conn) describe(op string, err error) error {
+func (c *calls) describe(op string, err error) error {
 	if waiting, ok := errors.AsType[*net.OpError](err); ok {
 		err = waiting.Err
 	} else {
 		err = os.NewSyscallError(op, err)
 	}
-	return &net.OpError{Op: op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: err}
+	local := c.conn.LocalAddr()
+	return &net.OpError{Op: op, Net: local.Network(), Source: local, Addr: c.conn.RemoteAddr(), Err: err}
 }
 
 // run transfers p. poll calls its argument whenever the socket is ready, until that returns true.

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/instarhq/instar/plugins/traffic/proxy/http1"
+	"github.com/instarhq/instar/plugins/traffic/proxy/shortcut"
 	"github.com/instarhq/instar/plugins/traffic/proxy/socket"
 )
 
@@ -27,7 +28,7 @@ const (
 // bufferSize is enough for the head of a response, and for most small responses.
 const bufferSize = 8 << 10
 
-// Socket is a TCP connection, or a connection to a translator for HTTP/2.
+// Socket is a TCP connection, a shortcut to the relay, or a connection to a translator for HTTP/2.
 type Socket interface {
 	net.Conn
 	syscall.Conn
@@ -66,6 +67,14 @@ func Dial(ctx context.Context, address string, timeout time.Duration) (*Conn, er
 		return nil, err
 	}
 	return newConn(socket.New(nc.(*net.TCPConn)))
+}
+
+// DialStream is Dial for a connection that carries no requests. Those need TCP, whose state tells what has arrived.
+func DialStream(ctx context.Context, address string, timeout time.Duration) (*Conn, error) {
+	if conn, err := shortcut.Dial(address); err == nil {
+		return newConn(conn)
+	}
+	return Dial(ctx, address, timeout)
 }
 
 func newConn(s Socket) (*Conn, error) {

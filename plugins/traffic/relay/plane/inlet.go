@@ -201,7 +201,7 @@ func (i *inlet) stream(w *wire, r request) (again bool) {
 		reset(instance)
 		return false
 	}
-	return splice(instance, w)
+	return splice(socket.New(instance), w)
 }
 
 // awaitRequest reads the next request. After a new process has taken over it returns an error instead, so that the

@@ -6,12 +6,11 @@ import (
 	"net/netip"
 	"os"
 
+	"github.com/instarhq/instar/plugins/traffic/proxy/shortcut"
 	"github.com/instarhq/instar/plugins/traffic/relay/plan"
 )
 
-// localHost is the loopback address of all outlets. Other programs rarely listen on it, so an outlet usually gets its
-// former port again.
-var localHost = netip.MustParseAddr("127.75.0.1")
+var localHost = shortcut.OutletHost
 
 // outlet is a local address for an instance of another node. It refuses connections while the instance is unreachable,
 // so that a proxy chooses another instance before it sends a request.

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/plugins/traffic/proxy/handover"
+	"github.com/instarhq/instar/plugins/traffic/proxy/socket"
 	"github.com/instarhq/instar/plugins/traffic/relay/plan"
 )
 
@@ -34,6 +35,8 @@ type Relay struct {
 	lock    *handover.Lock
 	control *handover.Listener
 	ended   chan struct{} // closed by end
+
+	shortcuts shortcuts
 
 	mu         sync.Mutex
 	desired    *Store
@@ -142,6 +145,12 @@ func (r *Relay) listen(address string) {
 
 // accept forwards the connections of this node's proxies to an instance.
 func (r *Relay) accept(listener net.Listener, m *member, e plan.Endpoint) {
+	defer r.shortcuts.offer(listener.Addr().(*net.TCPAddr).AddrPort().Port(), &destination{m, e})()
+	r.serve(listener, func(conn net.Conn) { r.forward(socket.New(conn.(*net.TCPConn)), m, e) })
+}
+
+// serve handles the connections of a listener until that is closed.
+func (r *Relay) serve(listener net.Listener, handle func(net.Conn)) {
 	for {
 		conn, err := listener.Accept()
 		if errors.Is(err, net.ErrClosed) {
@@ -154,13 +163,13 @@ func (r *Relay) accept(listener net.Listener, m *member, e plan.Endpoint) {
 		r.conns.busy.Add(1)
 		go func() {
 			defer r.conns.busy.Add(-1)
-			r.forward(conn.(*net.TCPConn), m, e)
+			handle(conn)
 		}()
 	}
 }
 
 // forward forwards one connection to an instance.
-func (r *Relay) forward(conn *net.TCPConn, m *member, e plan.Endpoint) {
+func (r *Relay) forward(conn program, m *member, e plan.Endpoint) {
 	defer m.onVanish(e.ID(), func() { reset(conn) })()
 	far, err := m.stream(context.Background(), request{Instance: e.Instance, Address: e.Address})
 	if err != nil {

@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/instarhq/instar/plugins/traffic/proxy/socket"
 )
 
 // bufferSize is how much is read at a time. It is the largest TLS record.
@@ -17,24 +15,29 @@ const bufferSize = 16 << 10
 
 var buffers = sync.Pool{New: func() any { return new([bufferSize]byte) }}
 
+// program is the connection to a proxy or an instance of this node.
+type program interface {
+	net.Conn
+	CloseWrite() error
+}
+
 // splice copies one stream between a program of this node and the other relay, until both directions have ended. An
 // error resets both sides, so that neither mistakes a broken stream for a complete one. Without an error the wire can
 // carry another stream, and splice returns true.
-func splice(program *net.TCPConn, w *wire) (again bool) {
+func splice(local program, w *wire) (again bool) {
 	var broken atomic.Bool
 	fail := func(err error) {
 		if err != nil && !broken.Swap(true) {
-			reset(program)
+			reset(local)
 			reset(w)
 		}
 	}
 
-	local := socket.New(program)
 	var group sync.WaitGroup
 	group.Go(func() { fail(w.sendFrom(local)) })
 	group.Go(func() { fail(w.receiveTo(local)) })
 	group.Wait()
-	_ = program.Close() // both directions are complete, or were reset
+	_ = local.Close() // both directions are complete, or were reset
 	return !broken.Load()
 }
 

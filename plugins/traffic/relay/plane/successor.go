@@ -59,7 +59,9 @@ func Run(dir string, takeOver bool, log hclog.Logger) error {
 	go r.serveCalls(r.control)
 	tick := time.NewTicker(checkEvery)
 	defer tick.Stop()
+	defer r.shortcuts.close()
 	for {
+		r.keepShortcuts()
 		select {
 		case <-r.ended:
 			return nil

@@ -8,8 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-
-	"github.com/instarhq/instar/plugins/traffic/proxy/socket"
 )
 
 const (
@@ -93,7 +91,7 @@ func (w *wire) head() (int, error) {
 }
 
 // sendFrom copies the bytes of a local program to the other relay, until the program has sent all.
-func (w *wire) sendFrom(from *socket.Conn) error {
+func (w *wire) sendFrom(from program) error {
 	buffer := buffers.Get().(*[bufferSize]byte)
 	defer buffers.Put(buffer)
 	for {
@@ -114,7 +112,7 @@ func (w *wire) sendFrom(from *socket.Conn) error {
 }
 
 // receiveTo copies the bytes of the other relay to a local program, until the stream's end.
-func (w *wire) receiveTo(to *socket.Conn) error {
+func (w *wire) receiveTo(to program) error {
 	buffer := buffers.Get().(*[bufferSize]byte)
 	defer buffers.Put(buffer)
 	for {
