@@ -66,6 +66,9 @@ func Link(to string, from ...string) error {
 	return nil
 }
 
+// LinkWithoutScanner is Link for nodes that must not spend their first minute on a scan of the machine.
+func LinkWithoutScanner(to, from string) error { return linkAll(from, to, "instar-scanner") }
+
 // BuildPackage builds a main package into the file out.
 func BuildPackage(ctx context.Context, repository, pkg, out string) error {
 	return goBuild(ctx, repository, false, "-o", out, pkg)

@@ -59,12 +59,13 @@ func (s *Site) deployBare(ctx context.Context) error {
 		PGSSLCERT=key.pem PGSSLKEY=key.pem timeout 180 sh -e account.sh`)
 }
 
-// startBare starts the programs of a machine. They run until it loses its power.
+// startBare starts the programs of a machine. They run until it loses its power. Each has a session, as under
+// systemd and instar, because the kernel divides the processors among sessions.
 func (s *Site) startBare(m *machine.Machine) error {
 	command := s.bareCommand(context.Background(), m, `
-		INSTAR_SERVICE=etcd-$HOST sh -e etcd.sh &
-		INSTAR_SERVICE=pg-$HOST sh patroni.sh patroni &
-		INSTAR_PORT_SQL=`+barePort+` haproxy -db -f haproxy.cfg &`)
+		INSTAR_SERVICE=etcd-$HOST setsid sh -e etcd.sh &
+		INSTAR_SERVICE=pg-$HOST setsid sh patroni.sh patroni &
+		INSTAR_PORT_SQL=`+barePort+` setsid haproxy -db -f haproxy.cfg &`)
 
 	log, err := os.OpenFile(command.Dir+".log", os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {

@@ -63,6 +63,10 @@ func Open(ctx context.Context, options Options) (s *Site, err error) {
 		return s, err
 	}
 
+	s.Bin = filepath.Join(s.Dir, "bin")
+	if err := node.LinkWithoutScanner(s.Bin, options.Bin); err != nil {
+		return s, err
+	}
 	s.Cluster, err = node.StartCluster(ctx, node.ClusterOptions{
 		Bin: s.Bin, Dir: s.Dir, Voters: Size, Host: s.Lab.Address, Port: 4748, NodeConfig: s.nodeConfig,
 		Wrap: func(i int, command []string) []string { return s.Wrap(s.Machines[i-1], command...) },

@@ -8,8 +8,10 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/e2e/machine"
 	"github.com/instarhq/instar/e2e/patroni"
 	"github.com/instarhq/instar/e2e/soak"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 func TestGuideInstallsWhatIsTested(t *testing.T) {
@@ -27,6 +29,12 @@ func TestGuide(t *testing.T) {
 	s.must(s.Deploy(t.Context()))
 
 	s.step("operating", (*site).operate)
+	s.step("port", (*site).openFasterPort)
+	s.step("etcd's calls take the shortcut to the relay", func(s *site) {
+		waittest.Until(s, "a connection", func() bool {
+			return strings.Contains(s.on(s.Machines[0], "ss -x state established"), "@instar-relay-outlets")
+		})
+	})
 	s.step("password", (*site).changePassword)
 	s.startWriter()
 	s.step("key", (*site).changeKey)
@@ -38,6 +46,18 @@ func (s *site) operate() {
 		s.Error("patronictl lists no synchronous standby")
 	}
 	s.query("select similarity('a', 'b')")
+}
+
+func (s *site) openFasterPort() {
+	s.shell(guide(s.T, "A faster port for outside clients", "sh")[0])
+	s.shell("echo >>haproxy.cfg; instar apply common.hcl db.hcl -yes; instar service restart db -wait -timeout 2m")
+
+	for _, m := range s.Machines[:patroni.Size] {
+		address := s.URL(m)
+		address.Host = address.Hostname() + ":6432"
+		_, err := machine.Execute(s.Context(), s.Lab.WrapClient([]string{"psql", address.String(), "-c", "select"})...)
+		s.must(err)
+	}
 }
 
 func (s *site) lowerConnections() {

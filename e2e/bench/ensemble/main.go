@@ -39,6 +39,7 @@ type trial struct {
 var trials = []trial{
 	{"release or switchover", "pause", "s", true, measureRelease},
 	{"pgbench by name", "throughput", "tx/s", false, measureByName},
+	{"pgbench at HAProxy", "throughput", "tx/s", false, measureAtHAProxy},
 	{"pgbench by the route", "throughput", "tx/s", false, measureThroughput},
 	{"power cut", "pause", "s", true, measurePowerCut},
 }
@@ -111,6 +112,11 @@ func start(ctx context.Context, options patroni.Options) (*patroni.Site, error) 
 	s, err := patroni.Open(ctx, options)
 	if err != nil {
 		return s, err
+	}
+	if s.Cluster != nil {
+		if _, err := s.Shell(ctx, "echo '  bind :6432' >>haproxy.cfg"); err != nil {
+			return s, err
+		}
 	}
 	if err := s.Deploy(ctx); err != nil {
 		return s, err

@@ -26,6 +26,18 @@ func measureThroughput(ctx context.Context, s *patroni.Site, _ patroni.Roles) (f
 	return countTransactions(ctx, s.Lab.WrapClient([]string{"pgbench", s.URL(m).String()}))
 }
 
+// measureAtHAProxy calls from there, too, but at the port that the guide opens for such clients.
+func measureAtHAProxy(ctx context.Context, s *patroni.Site, roles patroni.Roles) (float64, error) {
+	m, err := s.MachineOf(ctx, roles.Primary)
+	if err != nil {
+		return 0, err
+	}
+
+	address := s.URL(m)
+	address.Host = address.Hostname() + ":6432"
+	return countTransactions(ctx, s.Lab.WrapClient([]string{"pgbench", address.String()}))
+}
+
 const application = `service "app" {
   instances = "every_node"
   names     = { db = "db" }

@@ -110,7 +110,7 @@ func (t *trial) underLoad(
 }
 
 func (t *trial) atRest(ctx context.Context, s *site, work string) error {
-	if err := retry.Pause(ctx, t.rest/2); err != nil {
+	if err := t.awaitCalm(ctx, s); err != nil {
 		return err
 	}
 	before, err := s.overhead(ctx)
@@ -122,4 +122,23 @@ func (t *trial) atRest(ctx context.Context, s *site, work string) error {
 	t.add(work, "anonymous", float64(after.Anonymous)/(1<<20), "MiB")
 	t.add(work, "cpu", 100*float64(after.CPU-before.CPU)/float64(t.rest), "% of a core")
 	return err
+}
+
+// awaitCalm waits until the work after a start or a deploy has ended, such as instar's scan for vulnerabilities.
+func (t *trial) awaitCalm(ctx context.Context, s *site) error {
+	window := t.rest / 2
+	for deadline := time.Now().Add(5 * time.Minute); time.Now().Before(deadline); {
+		before, err := s.overhead(ctx)
+		if err := errors.Join(err, retry.Pause(ctx, window)); err != nil {
+			return err
+		}
+		after, err := s.overhead(ctx)
+
+		used := after.CPU - before.CPU // negative if a busy process has ended
+		isCalm := used >= 0 && used < window/2
+		if isCalm || err != nil {
+			return err
+		}
+	}
+	return errors.New("it does not come to rest")
 }
