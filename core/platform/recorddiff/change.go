@@ -90,6 +90,12 @@ func mainOps(r *core.Record) []core.Op {
 	if len(main) == 0 {
 		return all
 	}
+
+	// The scaling of a service is written before the service itself.
+	isService := func(o core.Op) bool { return o.Kind == core.KindService }
+	if i := slices.IndexFunc(main, isService); i > 0 && main[0].Kind == core.KindScaling {
+		main[0], main[i] = main[i], main[0]
+	}
 	return main
 }
 
