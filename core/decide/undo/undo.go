@@ -28,5 +28,5 @@ func Hint(r *core.Rollout, active int) string {
 	if command == "" || r.To != active {
 		return ""
 	}
-	return fmt.Sprintf("`%s` returns to revision %d", command, r.From)
+	return fmt.Sprintf("%#q returns to revision %d", command, r.From)
 }
