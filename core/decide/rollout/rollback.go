@@ -28,7 +28,7 @@ func Abort(v View, reason string) (Change, error) {
 	case r.Phase == core.RolloutRetiring:
 		return Change{}, conflict("rollout %s is complete: revision %d serves, and revision %d is only kept warm",
 			r.ID(), r.To, r.From).
-			WithHint("%s", undo.Hint(r, v.Service.Active))
+			WithHint("%s", undo.Advice(r, v.Service.Active))
 	case r.Phase == core.RolloutRollingBack, r.AbortAsked != "":
 		return Change{Service: v.Service, Goal: r.From, Note: fmt.Sprintf("rollout %s is rolling back already", r.ID())}, nil
 	case r.Phase >= core.RolloutSwitching && r.From == 0:

@@ -2,6 +2,7 @@
 package undo
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/instarhq/instar/core"
@@ -29,4 +30,9 @@ func Hint(r *core.Rollout, active int) string {
 		return ""
 	}
 	return fmt.Sprintf("%#q returns to revision %d", command, r.From)
+}
+
+// Advice is Hint for a refusal, which must always say what to do.
+func Advice(r *core.Rollout, active int) string {
+	return cmp.Or(Hint(r, active), "`instar service history "+r.Service+"` lists the revisions")
 }
