@@ -159,7 +159,9 @@ func (c *cluster) breakCallee(t *testing.T) {
 }
 
 func (c *cluster) failRequests(t *testing.T) {
-	faulty := service{Name: "faulty", Version: "1", Count: 1, Port: freePort(t), Env: `SHOP_ERRORS = "0.4"`}
+	faulty := service{Name: "faulty", Version: "1", Count: 1, Port: freePort(t)}
+	c.apply(t, faulty) // without it, there is nothing to roll back to
+	faulty.Version, faulty.Env = "2", `SHOP_ERRORS = "0.4"`
 	c.apply(t, faulty)
 	startLoad(t, faulty, 20)
 }

@@ -180,6 +180,13 @@ func TestLostWrites(t *testing.T) {
 	p.change("Accept the loss")
 	p.seeNo("Accept the loss")
 
+	// A node that returns takes instances only when its heartbeats have lasted.
+	if !eventually(func() bool {
+		out, err := c.Nodes[0].CLI(t.Context(), "status")
+		return err == nil && !strings.Contains(out, "node n2 is")
+	}) {
+		t.Fatal("n2 has not returned")
+	}
 	c.instar(t, "volume", "move", "queue", "-to", "n2", "-yes")
 	c.expectExit(t, 0, "has lost up to", "volume", "accept-loss", "queue", "-yes")
 	c.expectExit(t, 0, "left by the failover", "volume", "snapshot", "list", "queue")
