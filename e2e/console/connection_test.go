@@ -93,7 +93,7 @@ func (s *stage) testHiddenTab(t *testing.T) {
 	}
 	s.instar(t, "checkpoint", "create", "while-hidden")
 	p.setHidden(false)
-	p.see("checkpoint/while-hidden")
+	p.see("checkpoint while-hidden")
 }
 
 func (s *stage) testLogs(t *testing.T) {
