@@ -67,7 +67,8 @@ func warnOfLeftData(r state.Reader, d *core.Declared) (warnings []string) {
 	for _, vol := range similarVolumes(r, d.Name, &d.Spec) {
 		svc, _ := state.Services.Get(r, vol.Service)
 		revision, _ := state.Revisions.Get(r, core.RevisionID(vol.Service, svc.Active))
-		if svc.Active != 0 && revision.Spec.Artifact.Source == d.Spec.Artifact.Source {
+		runsTheSame := svc.Active != 0 && revision.Spec.Artifact.Source == d.Spec.Artifact.Source
+		if runsTheSame && !state.IsOfOtherGroup(&vol, &d.Spec) {
 			left := predecessorData(d.Name, &vol)
 			warnings = append(warnings, "it starts without "+left.what+"; "+left.remedy)
 		}
@@ -174,7 +175,7 @@ func dataOfPredecessors(r state.Reader, p *proposal, s *proposed) (left []leftDa
 		svc, exists := state.Services.Get(r, vol.Service)
 		isDeclared := slices.ContainsFunc(p.services, func(other proposed) bool { return other.name == vol.Service })
 		isGone := svc.Deleting || !isDeclared && (!exists || isOwnerDropped(r, p, s, &vol))
-		if p.mayChange(vol.Service) && (isGone || takesOver(r, p, s, &svc)) {
+		if p.mayChange(vol.Service) && !state.IsLeftByOtherGroup(r, &vol, s.spec) && (isGone || takesOver(r, p, s, &svc)) {
 			left = append(left, predecessorData(s.name, &vol))
 		}
 	}
@@ -212,7 +213,7 @@ func similarVolumes(r state.Reader, service string, spec *core.Spec) (similar []
 		}
 		for _, vol := range state.Volumes.All(r) {
 			if vol.Exists() && vol.Source == "" && vol.Name == v.Name && (vol.Path == v.Path || vol.Path == "") &&
-				!isCopy(r, vol.Service) && !state.IsOfOtherGroup(&vol, spec) {
+				!isCopy(r, vol.Service) {
 				similar = append(similar, vol)
 			}
 		}

@@ -119,3 +119,25 @@ func TestADroppedServiceIsAPredecessor(t *testing.T) {
 	wantLeft(t, o, "volume:db/data", pg)
 	wantLeft(t, o, "", pg, proposeSpec("db", spec))
 }
+
+func TestAnotherGroupIsAPredecessorUntilItIsDeleted(t *testing.T) {
+	for kind, of := range map[string]func(string) core.Spec{
+		"project":  func(name string) core.Spec { return core.Spec{Project: name} },
+		"ensemble": func(name string) core.Spec { return core.Spec{Ensemble: &core.EnsembleSpec{Name: name}} },
+	} {
+		o, old, renamed := served(t), of("old"), of("new")
+		old.Volumes = []core.VolumeSpec{{Name: "data", Path: "data"}}
+		renamed.Volumes = old.Volumes
+		o.serveSpec(t, "db", "n1", old)
+		pg := proposeSpec("pg", renamed)
+		wantLeft(t, o, "", pg)
+
+		pruning := &proposal{kind: kindApply, services: []proposed{pg}, prunes: []string{"db"}}
+		if checkDataKept(o.state.View(), pruning) == nil {
+			t.Errorf("a renamed %s starts empty", kind)
+		}
+
+		o.write(t, func(tx *state.Tx) { state.Services.Delete(tx, "db") })
+		wantLeft(t, o, "", pg)
+	}
+}

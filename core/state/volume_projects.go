@@ -23,3 +23,11 @@ func MayCreateSource(r Reader, service string, s *core.Spec, v *core.VolumeSpec)
 func IsOfOtherGroup(vol *core.Volume, s *core.Spec) bool {
 	return vol.Group != "" && s.Group() != "" && vol.Group != s.Group()
 }
+
+// IsLeftByOtherGroup reports whether a volume is what remains of another project or ensemble, which an earlier change
+// has deleted. A group that the same change drops is different: it may only have been renamed.
+func IsLeftByOtherGroup(r Reader, vol *core.Volume, s *core.Spec) bool {
+	owner, exists := Services.Get(r, vol.Service)
+	isDeleted := !exists || owner.Deleting
+	return isDeleted && IsOfOtherGroup(vol, s)
+}
