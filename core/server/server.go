@@ -27,7 +27,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/danielgtaylor/huma/v2"
-	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/ratelimit"
@@ -68,7 +67,6 @@ type server struct {
 	setupOf  string // the name of the node, while it has no State
 	table    *route.Table
 	mux      *http.ServeMux
-	api      huma.API
 	refusals *ratelimit.Limiter
 	catchUps *ratelimit.Limiter
 }
@@ -76,10 +74,11 @@ type server struct {
 // New makes the handler of the whole API. It identifies callers by the token or client certificate of a request, or by
 // the caller that the listener has put into its context (identity.WithCaller). It refuses incomplete routes.
 func New(config Config) (http.Handler, error) {
-	s, err := newServer(config, humaConfig())
+	s, err := newServer(config)
 	if err != nil {
 		return nil, err
 	}
+	s.serveDocument()
 	s.mux.HandleFunc("/", unknownPath)
 	if config.Forward == nil {
 		return s.access(ignoreConsistent(s.mux)), nil
@@ -89,9 +88,7 @@ func New(config Config) (http.Handler, error) {
 
 // NewSetup makes the API of a node that has no state yet.
 func NewSetup(config SetupConfig) (http.Handler, error) {
-	c := humaConfig()
-	c.OpenAPIPath, c.RejectUnknownQueryParameters = "", false
-	s, err := newServer(Config{Routes: config.Routes, Now: time.Now, Logger: config.Logger}, c)
+	s, err := newServer(Config{Routes: config.Routes, Now: time.Now, Logger: config.Logger})
 	if err != nil {
 		return nil, err
 	}
@@ -105,14 +102,14 @@ func NewSetup(config SetupConfig) (http.Handler, error) {
 
 // OpenAPI returns the document of routes as JSON, without a running daemon.
 func OpenAPI(routes []route.Route) ([]byte, error) {
-	s, err := newServer(Config{Routes: routes, Now: time.Now, Logger: hclog.NewNullLogger()}, humaConfig())
+	s, err := newServer(Config{Routes: routes, Now: time.Now, Logger: hclog.NewNullLogger()})
 	if err != nil {
 		return nil, err
 	}
-	return s.api.OpenAPI().MarshalJSON()
+	return s.register(http.NewServeMux(), routes).OpenAPI().MarshalJSON()
 }
 
-func newServer(config Config, c huma.Config) (*server, error) {
+func newServer(config Config) (*server, error) {
 	table, err := route.NewTable(config.Routes)
 	if err != nil {
 		return nil, err
@@ -122,10 +119,8 @@ func newServer(config Config, c huma.Config) (*server, error) {
 	s.Logger = config.Logger.Named("api")
 	s.refusals = ratelimit.New(refusalsPerSecond, refusalBurst, s.Now)
 	s.catchUps = ratelimit.New(refusalsPerSecond, refusalBurst, s.Now)
-	s.api = humago.New(s.mux, c)
-	s.api.UseMiddleware(s.enforceScope) // it applies only to operations that are registered later
 	for i := range config.Routes {
-		config.Routes[i].Register(s.api)
+		s.mux.Handle(config.Routes[i].Path, s.onDemand(config.Routes[i:i+1]))
 	}
 	return s, nil
 }
@@ -136,7 +131,6 @@ func humaConfig() huma.Config {
 	c.Transformers = append(c.Transformers, hideRestricted)
 	c.DocsPath, c.SchemasPath = "", ""
 	c.Components.Schemas = huma.NewMapRegistry("#/components/schemas/", schemaName)
-	c.RejectUnknownQueryParameters = true
 	c.Info.Description = "The API of instard. Errors are RFC 9457 problems."
 	return c
 }
