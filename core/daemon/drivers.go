@@ -14,6 +14,7 @@ import (
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/driverhost"
 	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
+	"github.com/instarhq/instar/core/platform/pulse"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -96,7 +97,7 @@ func (d *Daemon) keepDrivers(ctx context.Context, slow bool) error {
 	if err := d.host.EndOthers(ctx); err != nil {
 		d.log.Warn("cannot end a driver whose target is configured no more", "error", err)
 	}
-	tick := time.NewTicker(lookEvery)
+	tick := pulse.NewTicker(lookEvery)
 	defer tick.Stop()
 	last, seen := time.Now(), d.installed()
 	if slow {

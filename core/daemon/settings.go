@@ -11,6 +11,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/node/settings"
 	"github.com/instarhq/instar/core/platform/nodesettings"
+	"github.com/instarhq/instar/core/platform/pulse"
 )
 
 // recordSettings notes the configuration of this start before a driver gets it, and keeps its files for a rollback.
@@ -54,7 +55,7 @@ func (d *Daemon) watchRestarts(context.Context) error {
 			select {
 			case <-ctx.Done():
 				return ctx.Err()
-			case <-time.After(lookEvery):
+			case <-time.After(pulse.Within(lookEvery)):
 			}
 		}
 		return ErrReconfigured

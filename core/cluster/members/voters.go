@@ -52,6 +52,10 @@ func (c *controller) findReady(ctx context.Context, candidates []string) string 
 			delete(c.steady, node)
 		}
 	}
+	if len(candidates) == 0 {
+		return ""
+	}
+
 	replicas := make([]core.Replica, len(candidates))
 	errs := make([]error, len(candidates))
 	var group sync.WaitGroup

@@ -22,6 +22,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/pulse"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/durable"
@@ -144,7 +145,7 @@ func (l *Links) Run(ctx context.Context) error {
 	for _, route := range state.Routes.All(l.cfg.State.View()) {
 		needed = needed || route.Spec.Link != nil
 	}
-	tick := time.NewTicker(lookEvery)
+	tick := pulse.NewTicker(lookEvery)
 	defer tick.Stop()
 	for due := true; ; {
 		needed = needed || l.hasProjects()

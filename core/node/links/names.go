@@ -10,9 +10,9 @@ import (
 	"maps"
 	"net/netip"
 	"sync"
-	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/pulse"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
@@ -72,7 +72,7 @@ func (l *Links) addressOf(target, main string) (netip.Addr, error) {
 // keepTable keeps the table while instances of this node have names, projects or direct ports, until ctx ends. A
 // firewall that loads its rules may remove it at any time.
 func (l *Links) keepTable(ctx context.Context) {
-	tick := time.NewTicker(lookEvery)
+	tick := pulse.NewTicker(lookEvery)
 	defer tick.Stop()
 	watch := l.cfg.State.Watch(core.KindService, core.KindInstance, core.KindInstanceStatus,
 		core.KindRoute, core.KindNode, core.KindMember)

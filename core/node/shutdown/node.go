@@ -15,6 +15,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/driverhost"
+	"github.com/instarhq/instar/core/platform/pulse"
 	"github.com/instarhq/instar/core/platform/systemd"
 	"github.com/instarhq/instar/core/state"
 )
@@ -145,7 +146,7 @@ func (n *Node) Run(ctx context.Context) error {
 	defer watch.Stop()
 	revisions := n.cfg.State.Watch(core.KindRevision)
 	defer revisions.Stop()
-	tick := time.NewTicker(lookEvery)
+	tick := pulse.NewTicker(lookEvery)
 	defer tick.Stop()
 	var overdue <-chan time.Time
 	n.saveOrder()

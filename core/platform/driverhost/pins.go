@@ -61,14 +61,17 @@ type Binary struct {
 // Binaries returns the files of all drivers. It launches none.
 func (h *Host) Binaries() (all []Binary) {
 	files, _ := h.scan() // Discover reports the problems
+	locked, lockErr := h.lock.Read()
 	for _, f := range files {
 		img, err := h.locate(f.kind, f.name)
 		if err != nil {
 			continue
 		}
+
+		isLocked := lockErr == nil && locked.Accepts(img.path, img.digest)
 		all = append(all, Binary{
 			Kind: f.kind, Name: f.name, Path: img.path, SHA256: strings.TrimPrefix(string(img.digest), "sha256:"),
-			Accepted: h.checkAccepted(f.kind, f.name, img) == nil,
+			Accepted: isLocked || h.pin(f.kind, f.name) != nil,
 		})
 	}
 	return all

@@ -8,6 +8,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/nodesettings"
+	"github.com/instarhq/instar/core/platform/pulse"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/launch"
 )
@@ -21,7 +22,7 @@ func (t *target) supervise(ctx context.Context) {
 	pause := backoff{first: t.host.timing.pause}
 	var again <-chan time.Time
 	var tried core.Digest // binary of the last attempt
-	look := time.NewTicker(t.host.timing.look)
+	look := pulse.NewTicker(t.host.timing.look)
 	defer look.Stop()
 	for {
 		select {
@@ -123,7 +124,7 @@ func (t *target) stay(ctx context.Context, s *session) (*session, error) {
 	if err := configure(); err != nil {
 		return s, err
 	}
-	look := time.NewTicker(t.host.timing.look)
+	look := pulse.NewTicker(t.host.timing.look)
 	defer look.Stop()
 	var deaf time.Time
 	for {

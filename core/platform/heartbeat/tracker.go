@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/pulse"
 )
 
 const (
@@ -46,7 +47,7 @@ func NewTracker() *Tracker {
 func (t *Tracker) Lead(ctx context.Context) {
 	t.begin()
 	defer t.end()
-	ticker := time.NewTicker(tick)
+	ticker := pulse.NewTicker(tick)
 	defer ticker.Stop()
 	for {
 		select {

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/pulse"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
@@ -54,7 +55,7 @@ func (t *Term) run(ctx context.Context) {
 	for due := (Due{All: true}); t.canAct(ctx); {
 		began := time.Now()
 		if due.All && t.loop.Every > 0 {
-			resync = began.Add(t.loop.Every)
+			resync = time.Now().Add(pulse.Within(t.loop.Every))
 		}
 		next, err := reconciler.Round(ctx, due)
 		if ctx.Err() != nil {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/guard"
+	"github.com/instarhq/instar/core/platform/pulse"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
@@ -60,7 +61,7 @@ func (n *Renewer) Run(ctx context.Context) error {
 		if isFailing {
 			pause = retryAfter
 		}
-		err = retry.Pause(ctx, pause)
+		err = retry.Pause(ctx, pulse.Within(pause))
 		if err != nil {
 			return err
 		}

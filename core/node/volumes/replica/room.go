@@ -9,6 +9,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/btrfs"
+	"github.com/instarhq/instar/core/platform/pulse"
 	"github.com/instarhq/instar/core/platform/volumedir"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/retry"
@@ -20,7 +21,7 @@ var ErrSourceFull = errors.New("the node of the volumes keeps its room for appli
 // keepRoom deletes what rounds can make again, whenever a file system has only its reserve left (I17). A whole copy
 // stays (I15): its holder reports the full disk, and the leader gives the copy to another node.
 func (n *Node) keepRoom(ctx context.Context, view func() *state.View) {
-	for next := time.Duration(0); retry.Pause(ctx, next) == nil; {
+	for next := time.Duration(0); retry.Pause(ctx, pulse.Within(next)) == nil; {
 		next = time.Second
 		for _, replica := range state.VolumeReplicas.All(view()) {
 			if replica.Node != n.cfg.Node && replica.Source != n.cfg.Node {

@@ -36,6 +36,12 @@ type Content struct {
 	Installed map[string]Installation `json:"installed,omitempty"`
 }
 
+// Accepts reports whether a binary with a digest may be launched.
+func (c *Content) Accepts(binary string, found core.Digest) bool {
+	name := filepath.Base(binary)
+	return c.Drivers[name] == string(found) || c.Pending[name] == string(found)
+}
+
 // Installation describes the origin and the description of an installed binary.
 type Installation struct {
 	Path     string          `json:"path"` // absolute
@@ -70,9 +76,8 @@ func (f *File) Check(binary string, found core.Digest) error {
 	if err != nil {
 		return err
 	}
-	name := filepath.Base(binary)
-	switch expected, ok := content.Drivers[name]; {
-	case expected == string(found), content.Pending[name] == string(found):
+	switch expected, ok := content.Drivers[filepath.Base(binary)]; {
+	case content.Accepts(binary, found):
 		return nil
 	case !ok:
 		return core.Errorf(core.CodeDenied, "%s (%s) is not in the lock file %s", binary, found, f.path).
