@@ -90,7 +90,7 @@ func (f *Forwarding) LeaderOnly(next http.Handler) http.Handler {
 func (f *Forwarding) read(w http.ResponseWriter, r *http.Request, next http.Handler) {
 	query := r.URL.Query()
 	if !query.Has("consistent") {
-		next.ServeHTTP(w, r)
+		f.readLocally(w, r, next)
 		return
 	}
 	consistent, err := strconv.ParseBool(query.Get("consistent"))

@@ -136,3 +136,44 @@ func TestFollowerShowsASlowWrite(t *testing.T) {
 		}
 	})
 }
+
+func TestFollowerCatchesUpBeforeItFindsNothing(t *testing.T) {
+	for name, test := range map[string]struct {
+		leader      string
+		own, newest uint64 // record 2 creates the object; newest 0: the leader does not answer
+		status      int
+		took        time.Duration
+	}{
+		"it has the object":     {"n2", 2, 0, http.StatusOK, 0},
+		"it is behind":          {"n2", 1, 2, http.StatusOK, 0},
+		"nobody has the object": {"n2", 1, 1, http.StatusNotFound, 0},
+		"the leader is silent":  {"n2", 1, 0, http.StatusNotFound, 500 * time.Millisecond},
+		"there is no leader":    {"", 1, 0, http.StatusNotFound, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := &server.Forwarding{
+				Node: "n1", Leader: func() string { return test.leader }, Seq: func() uint64 { return test.own },
+				Current: func(ctx context.Context) error {
+					if test.newest == 0 {
+						<-ctx.Done()
+					}
+					test.own = max(test.own, test.newest)
+					return ctx.Err()
+				},
+			}
+			handler := f.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if test.own < 2 {
+					http.NotFound(w, r)
+				}
+			}))
+
+			began, w := time.Now(), httptest.NewRecorder()
+			handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/v1/services/web", http.NoBody))
+
+			hasError := w.Body.Len() > 0 || len(w.Header()) > 0
+			if w.Code != test.status || hasError != (w.Code != http.StatusOK) || time.Since(began) != test.took {
+				t.Errorf("%s: %d after %s: %v %s", name, w.Code, time.Since(began), w.Header(), w.Body)
+			}
+		})
+	}
+}
