@@ -2,7 +2,7 @@
 version: "2"
 
 run:
-  timeout: 30m
+  timeout: 2h # in CI, the tests get the processors first
 
 linters:
   default: none
