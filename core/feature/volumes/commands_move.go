@@ -144,6 +144,10 @@ func newMove(r state.Reader, want planning.Move, now time.Time) (core.VolumeMove
 		return core.VolumeMove{}, core.Errorf(core.CodeConflict, "the data of %s cannot be read: %s", want.Service, why).
 			WithObject(core.KindNode, want.From).WithHint("a volume moves only while its node runs")
 	}
+	if why := state.WhyUnavailable(r, want.To, core.NodeUnreachable); want.To != "" && why != "" {
+		return core.VolumeMove{}, core.Errorf(core.CodeConflict, "the data of %s cannot move: %s", want.Service, why).
+			WithObject(core.KindNode, want.To).WithHint("choose a node that is ready; `instar node list` shows them")
+	}
 	for _, f := range findings.Unknown(r) {
 		if slices.Contains(group, f.Service) {
 			return core.VolumeMove{}, core.Errorf(core.CodeConflict,

@@ -53,6 +53,21 @@ func TestMoveIsRefusedInItsPlan(t *testing.T) {
 	}
 }
 
+func TestMoveToANodeThatIsAway(t *testing.T) {
+	for _, away := range []core.NodeState{core.NodeUnreachable, core.NodeDown} {
+		f := withDatabase(t, func(*core.Spec, map[string]*core.Node) {})
+		f.write(t, func(tx *state.Tx) {
+			state.NodeStatuses.Put(tx, "n2", core.NodeStatus{Format: core.Format, Node: "n2", State: away})
+		})
+
+		_, err := f.PlanMove(t.Context(), "shop", "n2")
+
+		if e, is := core.AsError(err); !is || !strings.Contains(e.Hint, "a node that is ready") {
+			t.Errorf("n2 is %s: %+v", away, e)
+		}
+	}
+}
+
 func TestStandaloneNodeDoesNotLackRsync(t *testing.T) {
 	f := withDatabase(t, func(_ *core.Spec, n map[string]*core.Node) { n["n1"].Transfers = false })
 	f.write(t, func(tx *state.Tx) {
