@@ -2,6 +2,7 @@ package drills
 
 import (
 	"fmt"
+	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/e2e/patroni"
+	"github.com/instarhq/instar/e2e/restickeys"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
@@ -66,7 +68,9 @@ func TestPostgresEnsembleComesBack(t *testing.T) {
 	need.Root(t)
 	need.Processor(t)
 	repository, password := harness.ResticPlace(t)
-	opened, err := patroni.Open(t.Context(), patroni.Options{Bin: harness.Built.Bin})
+	programs := t.TempDir()
+	t.Setenv("PATH", programs+":"+os.Getenv("PATH"))
+	opened, err := patroni.Open(t.Context(), patroni.Options{Bin: harness.Built.Bin, Hasty: true})
 	t.Cleanup(func() { harness.FailOn(t, opened.Close()) })
 	harness.FailOn(t, err)
 	s := &patroniSite{Site: opened}
@@ -90,7 +94,11 @@ func TestPostgresEnsembleComesBack(t *testing.T) {
 	s.psql(t, "create table invoices as select generate_series(1, 1000) n")
 	writer, err := s.StartWriter(t.Context())
 	harness.FailOn(t, err)
-	s.shell(t, fmt.Sprintf("instar backup init %s -password-file %s; instar backup create", repository, password))
+	keys, err := restickeys.Create(repository, harness.ResticPassword, programs)
+	harness.FailOn(t, err)
+	s.shell(t, fmt.Sprintf("instar backup init %s -password-file %s", repository, password))
+	harness.FailOn(t, keys.Close())
+	s.shell(t, "instar backup create")
 	writer.Stop()
 
 	step("one standby is saved", func(t *testing.T) {

@@ -32,6 +32,8 @@ type Options struct {
 	Config string // added to the configuration of each node
 	// Debian12 leaves the machines with the programs of this one until UpgradeDebian.
 	Debian12 bool
+	// Hasty shortens the bake times and the intervals of probes, for a test that does not judge pauses.
+	Hasty bool
 }
 
 // Site is a LAN without a way out. Call Close at the end, also after an error of Open.
@@ -53,6 +55,11 @@ func Open(ctx context.Context, options Options) (s *Site, err error) {
 	s = &Site{Options: options, Password: `it's "odd": \n $HOME ${x} #ü %s;`}
 	if err := s.copyExample(); err != nil {
 		return s, err
+	}
+	if s.Hasty {
+		if _, err := s.Shell(ctx, `sed -i '/bake/s/"5s"/"0s"/; /interval/s/"10s"/"4s"/' *.hcl`); err != nil {
+			return s, err
+		}
 	}
 	if !s.Docker && !s.Debian12 {
 		if err := s.UpgradeDebian(ctx); err != nil {

@@ -11,7 +11,7 @@ import (
 
 func TestArchiveInADirectory(t *testing.T) {
 	soak.Only(t)
-	s := openSite(t, patroni.Options{})
+	s := openSite(t, patroni.Options{Hasty: true})
 	dir := strings.TrimSpace(s.shell("mktemp -d"))
 	s.Cleanup(func() { s.must(os.RemoveAll(dir)) })
 	s.must(s.Write("archive.conf", "\ufeffrepo1-path="+dir+"\r\nrepo1-cipher-pass=sesame\r\n"))

@@ -12,7 +12,7 @@ import (
 
 func TestContainersOfDebian13(t *testing.T) {
 	soak.Only(t)
-	s := openSite(t, patroni.Options{Docker: true})
+	s := openSite(t, patroni.Options{Docker: true, Hasty: true})
 	s.buildImage()
 	s.deployWhileAskingPorts()
 

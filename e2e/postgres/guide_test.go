@@ -25,7 +25,7 @@ func TestGuideInstallsWhatIsTested(t *testing.T) {
 
 func TestGuide(t *testing.T) {
 	soak.Only(t)
-	s := openSite(t, patroni.Options{})
+	s := openSite(t, patroni.Options{Hasty: true})
 	s.must(s.Deploy(t.Context()))
 
 	s.step("operating", (*site).operate)

@@ -23,7 +23,7 @@ func (s *site) startStore() *patroni.Store {
 
 func TestDroppedTableReturns(t *testing.T) {
 	soak.Only(t)
-	s := openSite(t, patroni.Options{})
+	s := openSite(t, patroni.Options{Hasty: true})
 	store := s.startStore()
 	s.must(s.DeployWithArchive(t.Context()))
 	s.startWriter()
@@ -53,7 +53,7 @@ func TestDroppedTableReturns(t *testing.T) {
 
 func TestRecoveryBesideADeadMachine(t *testing.T) {
 	soak.Only(t)
-	s := openSite(t, patroni.Options{})
+	s := openSite(t, patroni.Options{Hasty: true})
 	s.startStore()
 	s.must(s.DeployWithArchive(t.Context()))
 	s.startWriter()
@@ -113,7 +113,7 @@ func (s *site) loseSite() {
 
 // recoverElsewhere has only the store, the declarations and the passwords of a lost site.
 func (s *site) recoverElsewhere(store *patroni.Store, chosen patroni.Moment) {
-	next := openAnotherSite(s.T, patroni.Options{})
+	next := openAnotherSite(s.T, patroni.Options{Hasty: true})
 	afterLoss := time.Now().Format(time.RFC3339Nano)
 	next.must(store.Serve(s.Context(), next.Site))
 	commands := guide(s.T, "After the loss of the site", "sh")

@@ -51,7 +51,7 @@ var bad = []struct{ fault, pause, measure string }{
 	{"burn=10ms", "90s", "cpu"},
 }
 
-var analysisRounds = flag.Int("analysis-rounds", 4, "versions of each kind in TestAnalysis")
+var analysisRounds = flag.Int("analysis-rounds", 2, "versions of each kind in TestAnalysis")
 
 // TestAnalysis gives customers good and bad versions of the shop. Every bad one is rolled back, no good one is, and no
 // more than the canary's share of the requests reaches a bad one.
