@@ -125,20 +125,25 @@ func (t *trial) atRest(ctx context.Context, s *site, work string) error {
 }
 
 // awaitCalm waits until the work after a start or a deploy has ended, such as instar's scan for vulnerabilities.
+// That takes two calm windows, because one does not show a process that begins and ends within it.
 func (t *trial) awaitCalm(ctx context.Context, s *site) error {
-	window := t.rest / 2
+	window, wasCalm := t.rest/2, false
 	for deadline := time.Now().Add(5 * time.Minute); time.Now().Before(deadline); {
 		before, err := s.overhead(ctx)
 		if err := errors.Join(err, retry.Pause(ctx, window)); err != nil {
 			return err
 		}
 		after, err := s.overhead(ctx)
+		if err != nil {
+			return err
+		}
 
 		used := after.CPU - before.CPU // negative if a busy process has ended
 		isCalm := used >= 0 && used < window/2
-		if isCalm || err != nil {
-			return err
+		if isCalm && wasCalm {
+			return nil
 		}
+		wasCalm = isCalm
 	}
 	return errors.New("it does not come to rest")
 }
