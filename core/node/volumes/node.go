@@ -77,7 +77,7 @@ func (n *Node) Start(ctx context.Context, problemsChanged chan<- struct{}) {
 		n.adoptSources()
 		n.Go(func() { n.watchSources(ctx, problemsChanged) })
 	}
-	n.deletePartialVolumeSnapshots()
+	n.clearAfterCrash(ctx)
 }
 
 // SyncAll compares all volumes, jobs and volume snapshots with the store.

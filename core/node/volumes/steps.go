@@ -108,22 +108,3 @@ func wantsVolumeJob(r state.Reader, id, service, name string, wanted core.Volume
 	return snapshot.State == wanted || restore.Name == name && restore.State == wanted ||
 		move.Name == name && move.State == wanted
 }
-
-// deletePartialVolumeSnapshots deletes partial snapshots and restores that remain after a crash and are not requested
-// any more.
-func (n *Node) deletePartialVolumeSnapshots() {
-	if n.Dir == "" {
-		return
-	}
-	view := n.View()
-	err := volumedir.Dir(n.Dir).DeletePartial(func(service, job string) bool {
-		snapshot, _ := state.VolumeSnapshots.Get(view, core.VolumeSnapshotID(service, job))
-		restore, _ := state.VolumeRestores.Get(view, service)
-		isUnpacking := n.Unpacker.IsUnpacking(service, job)
-		return isUnpacking || snapshot.State == core.VolumeSaving ||
-			restore.Name == job && !restore.State.Over()
-	})
-	if err != nil {
-		n.Logger.Warn("cannot delete partial snapshots of volumes", "error", err)
-	}
-}

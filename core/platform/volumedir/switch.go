@@ -270,3 +270,12 @@ func (s Switch) Clear(ctx context.Context) (err error) {
 	}
 	return err
 }
+
+// IsPrepared reports whether a Switch has prepared a volume of a service for the restore with a name.
+func (d Dir) IsPrepared(service, restore string) bool {
+	volumes, _ := os.ReadDir(filepath.Join(string(d), service)) // a service may have none
+	return slices.ContainsFunc(volumes, func(volume fs.DirEntry) bool {
+		staging := d.stagingPath(&core.VolumeRestore{Service: service, Name: restore}, volume.Name())
+		return isPresent(filepath.Join(staging, stagedNote))
+	})
+}
