@@ -56,11 +56,6 @@ func Open(ctx context.Context, options Options) (s *Site, err error) {
 	if err := s.copyExample(); err != nil {
 		return s, err
 	}
-	if s.Hasty {
-		if _, err := s.Shell(ctx, `sed -i '/bake/s/"5s"/"0s"/; /interval/s/"10s"/"4s"/' *.hcl`); err != nil {
-			return s, err
-		}
-	}
 	if !s.Docker && !s.Debian12 {
 		if err := s.UpgradeDebian(ctx); err != nil {
 			return s, err
@@ -68,6 +63,12 @@ func Open(ctx context.Context, options Options) (s *Site, err error) {
 	}
 	if err := s.createMachines(ctx); err != nil || s.Bin == "" {
 		return s, err
+	}
+
+	if s.Hasty {
+		if _, err := s.Shell(ctx, `sed -i '/bake/s/"5s"/"0s"/; /interval/s/"10s"/"4s"/' *.hcl`); err != nil {
+			return s, err
+		}
 	}
 
 	s.Bin = filepath.Join(s.Dir, "bin")
