@@ -53,7 +53,7 @@ func TestBoundDirectoryNeverHasTwoWriters(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
 	s := newDiarySite(t, "    volumes: [./pg:/data, ./export:/export:ro]\n")
-	s.instar(1, "plan", "shop/export, which does not exist", "mkdir -p")
+	s.instar(2, "plan", "shop-web/export starts empty", "shop/export does not exist")
 	s.shell("docker-compose up -d")
 	s.awaitPage("/log", "compose")
 	s.instar(1, "apply -yes", "can write to", "docker compose down")
@@ -149,7 +149,7 @@ func TestProjectIsPrunedAndDeletedAsAWhole(t *testing.T) {
 	s.awaitPage("/log", "compose instar")
 
 	s.write("compose.yaml", diaryFile+kept)
-	s.write("compose.instar.hcl", overlay("strategy = \"recreate\"\nstart_deadline = \"10s\""))
+	s.write("compose.instar.hcl", overlay(`strategy = "recreate"`))
 	s.instar(2, "plan", "with -prune: shop-old\n")
 	s.instar(1, "apply -yes -prune -var WORD=bad", "exited with status 1")
 	s.instar(0, "service list", "shop-old")
