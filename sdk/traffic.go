@@ -96,6 +96,9 @@ type Pool struct {
 	// Preferred has the ids of some Endpoints. The others get requests only while none of these accepts connections. Only
 	// with CapPrefer.
 	Preferred []string `json:",omitempty"`
+	// Direct allows the driver to give TCP connections to a preferred endpoint as they are, with the client's address. It
+	// must still count and drain them.
+	Direct bool `json:",omitempty"`
 }
 
 // Endpoint is one instance of a pool.

@@ -198,6 +198,7 @@ func routeFromWire(w *driverv1.Route) (sdk.Route, error) {
 func poolToWire(p sdk.Pool) *driverv1.Pool {
 	return &driverv1.Pool{
 		Revision: int64(p.Revision), Weight: int64(p.Weight), Preview: p.Preview, Preferred: p.Preferred,
+		Direct: p.Direct,
 		Endpoints: each(p.Endpoints, func(e sdk.Endpoint) *driverv1.Endpoint {
 			return &driverv1.Endpoint{Id: e.ID, Address: e.Address}
 		}),
@@ -207,6 +208,7 @@ func poolToWire(p sdk.Pool) *driverv1.Pool {
 func poolFromWire(w *driverv1.Pool) sdk.Pool {
 	return sdk.Pool{
 		Revision: int(w.GetRevision()), Weight: int(w.GetWeight()), Preview: w.GetPreview(), Preferred: w.GetPreferred(),
+		Direct: w.GetDirect(),
 		Endpoints: each(w.GetEndpoints(), func(e *driverv1.Endpoint) sdk.Endpoint {
 			return sdk.Endpoint{ID: e.GetId(), Address: e.GetAddress()}
 		}),

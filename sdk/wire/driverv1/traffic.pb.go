@@ -412,7 +412,9 @@ type Pool struct {
 	// Its instances, with unique ids.
 	Endpoints []*Endpoint `protobuf:"bytes,4,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
 	// The ids of some endpoints. The others get requests only while none of these accepts connections. Only with "prefer".
-	Preferred     []string `protobuf:"bytes,5,rep,name=preferred,proto3" json:"preferred,omitempty"`
+	Preferred []string `protobuf:"bytes,5,rep,name=preferred,proto3" json:"preferred,omitempty"`
+	// The driver may give TCP connections to a preferred endpoint as they are, but must still count and drain them.
+	Direct        bool `protobuf:"varint,6,opt,name=direct,proto3" json:"direct,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -480,6 +482,13 @@ func (x *Pool) GetPreferred() []string {
 		return x.Preferred
 	}
 	return nil
+}
+
+func (x *Pool) GetDirect() bool {
+	if x != nil {
+		return x.Direct
+	}
+	return false
 }
 
 // Endpoint is one instance of a pool.
@@ -1798,13 +1807,14 @@ const file_instar_driver_v1_traffic_proto_rawDesc = "" +
 	"\amax_age\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06maxAge\"K\n" +
 	"\x03TLS\x12)\n" +
 	"\x10certificate_file\x18\x01 \x01(\tR\x0fcertificateFile\x12\x19\n" +
-	"\bkey_file\x18\x02 \x01(\tR\akeyFile\"\xac\x01\n" +
+	"\bkey_file\x18\x02 \x01(\tR\akeyFile\"\xc4\x01\n" +
 	"\x04Pool\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x03R\brevision\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\x03R\x06weight\x12\x18\n" +
 	"\apreview\x18\x03 \x01(\bR\apreview\x128\n" +
 	"\tendpoints\x18\x04 \x03(\v2\x1a.instar.driver.v1.EndpointR\tendpoints\x12\x1c\n" +
-	"\tpreferred\x18\x05 \x03(\tR\tpreferred\"4\n" +
+	"\tpreferred\x18\x05 \x03(\tR\tpreferred\x12\x16\n" +
+	"\x06direct\x18\x06 \x01(\bR\x06direct\"4\n" +
 	"\bEndpoint\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\"\xa4\x01\n" +
