@@ -43,3 +43,9 @@ func (s *Spec) PortNamed(name string) Port {
 	}
 	return Port{}
 }
+
+// IsDirectRoute reports whether the clients of a route may reach a process of their node without a proxy.
+func (s *Spec) IsDirectRoute(r *RouteSpec) bool {
+	isLocalTCP := r.Protocol == ProtocolTCP && r.Prefer == PreferNode
+	return isLocalTCP && r.Link == nil && s.PortNamed(r.Port).Direct
+}

@@ -57,6 +57,11 @@ service "own" {
     called_at = 6379
     direct    = true
   }
+  route "own" {
+    listen   = ":7001"
+    protocol = "tcp"
+    prefer   = "node"
+  }
   CHECKED
 }
 service "near" {
@@ -106,12 +111,14 @@ func TestDirectPorts(t *testing.T) {
 
 	defer s.knockAsOutsider()()
 	s.must(s.Write("direct.hcl", strings.ReplaceAll(directSet, "CHECKED", checkedQuickly)))
-	if out := s.shell("instar apply direct.hcl -yes"); !strings.Contains(out, "does not encrypt") {
+	out := s.shell("instar apply direct.hcl -yes")
+	if !strings.Contains(out, "does not encrypt") || strings.Count(out, "its clients' own addresses") != 1 {
 		t.Error("the plan does not say what a direct port gives up")
 	}
 	s.wantDirectCalls(nodes)
 
 	s.step("prefer", (*site).wantOwnNodePreferred)
+	s.step("route", (*site).wantDirectRoute)
 	s.step("a node is no router", (*site).wantNoDetour)
 	s.step("firewall", (*site).followFirewallHint)
 	s.step("flush", func(s *site) {
@@ -125,6 +132,7 @@ func TestDirectPorts(t *testing.T) {
 	s.step("release and move", func(s *site) {
 		from, to := s.machineOf("plain"), s.idleMachine()
 		s.shell("instar apply direct.hcl -yes -var release=2; instar volume move plain -yes -to " + to.Name)
+		s.wantDirectRoute()
 		s.wantDirectCalls(nodes)
 		waittest.For(s, "the guard ends with its port", func() error {
 			return lacksText(s.on(from, "nft list ruleset"), "dport 6400 goto")
@@ -207,6 +215,23 @@ func (s *site) wantOwnNodePreferred() {
 		if m.Host == patroni.Size { // the others take over without a failed call
 			s.on(m, fmt.Sprintf("kill -9 %s; while ss -Hltnp | grep -q pid=%[1]s,; do :; done; %s", own, ask))
 		}
+	}
+}
+
+// wantDirectRoute wants that Redis has the very connection of an outside client, and that a firewall can keep it out.
+func (s *site) wantDirectRoute() {
+	for _, m := range s.Machines[:patroni.Size] {
+		ip := s.Lab.Address(m.Host)
+		ask := s.Lab.WrapClient([]string{"redis-cli", "-h", ip, "-p", "7001", "client", "info"})
+		out, err := machine.Execute(s.Context(), ask...)
+		if !strings.Contains(out, " laddr="+ip+":7001 ") || strings.Contains(out, " addr="+ip+":") {
+			s.Errorf("Redis on %s sees %s %v", m.Name, out, err)
+		}
+
+		s.on(m, `nft 'add table inet shut; add chain inet shut in { type filter hook input priority 0; }
+			add rule inet shut in tcp dport 7001 reject'`)
+		s.wantClosed(s.Context(), ip+":7001")
+		s.on(m, "nft delete table inet shut")
 	}
 }
 

@@ -1,10 +1,13 @@
 package postgres
 
 import (
+	"context"
 	"fmt"
 	"net/url"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
@@ -29,7 +32,7 @@ func TestGuide(t *testing.T) {
 	s.must(s.Deploy(t.Context()))
 
 	s.step("operating", (*site).operate)
-	s.step("port", (*site).openFasterPort)
+	s.step("release of db", (*site).releaseHAProxy)
 	s.step("etcd's calls take the shortcut to the relay", func(s *site) {
 		waittest.Until(s, "a connection", func() bool {
 			return strings.Contains(s.on(s.Machines[0], "ss -x state established"), "@instar-relay-outlets")
@@ -48,15 +51,29 @@ func (s *site) operate() {
 	s.query("select similarity('a', 'b')")
 }
 
-func (s *site) openFasterPort() {
-	s.shell(guide(s.T, "A faster port for outside clients", "sh")[0])
-	s.shell("echo >>haproxy.cfg; instar apply common.hcl db.hcl -yes; instar service restart db -wait -timeout 2m")
+// releaseHAProxy wants that no statement fails. Each takes a second, so some are in flight whenever an instance leaves.
+func (s *site) releaseHAProxy() {
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	releasing, stop := context.WithTimeout(s.Context(), 5*time.Minute)
+	defer stop()
 
 	for _, m := range s.Machines[:patroni.Size] {
-		address := s.URL(m)
-		address.Host = address.Hostname() + ":6432"
-		_, err := machine.Execute(s.Context(), s.Lab.WrapClient([]string{"psql", address.String(), "-c", "select"})...)
-		s.must(err)
+		psql := s.Lab.WrapClient([]string{"psql", s.URL(m).String(), "-c", "select pg_sleep(1)"})
+		clients.Go(func() {
+			for releasing.Err() == nil && !s.Failed() {
+				if _, err := machine.Execute(s.Context(), psql...); err != nil {
+					s.Errorf("a client of %s: %v", m.Name, err)
+				}
+			}
+		})
+	}
+
+	s.shell("echo >>haproxy.cfg; instar apply common.hcl db.hcl -yes; instar service restart db -wait -timeout 2m")
+	for _, m := range s.Machines[:patroni.Size] {
+		waittest.Until(s, "HAProxy itself has the client of "+m.Name, func() bool {
+			return strings.Contains(s.on(m, "ss -Htnp state established sport 5432"), `"haproxy"`)
+		})
 	}
 }
 

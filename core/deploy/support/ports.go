@@ -115,6 +115,26 @@ func (s *Service) directWarnings(r state.Reader) []string {
 	return warnings
 }
 
+// directRouteWarnings names the routes whose clients the program begins to see, because it may have rules by address.
+func (s *Service) directRouteWarnings(r state.Reader) (warnings []string) {
+	if !s.IsNew || !state.HasCapability(r, core.DriverCompute, s.Spec.Compute.Driver, core.CapProcesses) {
+		return nil
+	}
+
+	svc, _ := state.Services.Get(r, s.Name)
+	active, _ := state.Revisions.Get(r, core.RevisionID(s.Name, svc.Active))
+	for _, route := range s.Spec.Routes {
+		wasDirect := slices.ContainsFunc(active.Spec.Routes, func(old core.RouteSpec) bool {
+			return old.Name == route.Name && active.Spec.IsDirectRoute(&old)
+		})
+		if s.Spec.IsDirectRoute(&route) && !wasDirect {
+			warnings = append(warnings, fmt.Sprintf("through route %q, the program may see its clients' own addresses "+
+				"as well as those of the nodes", route.Name))
+		}
+	}
+	return warnings
+}
+
 // isNamingProcess reports whether a caller has a name for a service that leads to the loopback interface.
 func isNamingProcess(r state.Reader, caller, service string) bool {
 	svc, _ := state.Services.Get(r, caller)

@@ -95,7 +95,7 @@ func (s *Service) Warnings(r state.Reader) (out []string) {
 			}
 		}
 	}
-	return append(out, s.directWarnings(r)...)
+	return slices.Concat(out, s.directWarnings(r), s.directRouteWarnings(r))
 }
 
 func carriersOf(r state.Reader, route *core.RouteSpec) (out []target) {

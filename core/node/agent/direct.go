@@ -109,9 +109,13 @@ func (a *Agent) whyDirectIsBlocked(rules *firewall.Rules) string {
 }
 
 // preferOwn lets the pools of a route prefer the instances of this node.
-func (a *Agent) preferOwn(pools []sdk.Pool) {
+func (a *Agent) preferOwn(route *core.Route, pools []sdk.Pool) {
 	view := a.view()
 	for i := range pools {
+		revision, _ := state.Revisions.Get(view, core.RevisionID(route.Service, pools[i].Revision))
+		pools[i].Direct = revision.Spec.IsDirectRoute(&route.Spec) &&
+			state.ComputeCan(view, revision.Spec.Compute.Driver, core.CapProcesses)
+
 		for _, e := range pools[i].Endpoints {
 			if inst, _ := state.Instances.Get(view, e.ID); inst.Node == a.cfg.Node {
 				pools[i].Preferred = append(pools[i].Preferred, e.ID)

@@ -16,7 +16,7 @@ import (
 func (c *carrier) applyFiltered(ctx context.Context, driver sdk.Traffic, route *core.Route) error {
 	converted := driverhost.Route(*route)
 	if route.Spec.Prefer == core.PreferNode {
-		c.agent.preferOwn(converted.Pools)
+		c.agent.preferOwn(route, converted.Pools)
 	}
 	needs := converted.Needs()
 	if len(needs) == 0 {

@@ -32,16 +32,15 @@ var (
 // trial is a case of the benchmark.
 type trial struct {
 	name, metric, unit string
-	hasGoal            bool
+	judge              func(with, without float64) error
 	measure            func(context.Context, *patroni.Site, patroni.Roles) (float64, error)
 }
 
 var trials = []trial{
-	{"release or switchover", "pause", "s", true, measureRelease},
-	{"pgbench by name", "throughput", "tx/s", false, measureByName},
-	{"pgbench at HAProxy", "throughput", "tx/s", false, measureAtHAProxy},
-	{"pgbench by the route", "throughput", "tx/s", false, measureThroughput},
-	{"power cut", "pause", "s", true, measurePowerCut},
+	{"release or switchover", "pause", "s", judgePause, measureRelease},
+	{"pgbench by name", "throughput", "tx/s", judgeThroughput, measureByName},
+	{"pgbench by the route", "throughput", "tx/s", judgeThroughput, measureThroughput},
+	{"power cut", "pause", "s", judgePause, measurePowerCut},
 }
 
 // subjects names the two sites.
@@ -99,12 +98,18 @@ func runTrials(ctx context.Context, programs string) (err error) {
 			rows = append(rows, report.Row{Case: t.name, Subject: subjects[i], Metric: t.metric, Value: value, Unit: t.unit})
 		}
 
-		isJudged := t.hasGoal && !report.IsShort()
-		if goal := max(goalFactor*medians[1], medians[1]+goalSeconds); isJudged && medians[0] > goal {
-			missed = errors.Join(missed, fmt.Errorf("%s: %.1f s is above the goal of %.1f s", t.name, medians[0], goal))
+		if err := t.judge(medians[0], medians[1]); err != nil && !report.IsShort() {
+			missed = errors.Join(missed, fmt.Errorf("%s: %w", t.name, err))
 		}
 	}
 	return errors.Join(report.Write(os.Stdout, "ensemble", rows), missed)
+}
+
+func judgePause(with, without float64) error {
+	if goal := max(goalFactor*without, without+goalSeconds); with > goal {
+		return fmt.Errorf("%.1f s is above the goal of %.1f s", with, goal)
+	}
+	return nil
 }
 
 // start returns the site also with an error.
@@ -112,11 +117,6 @@ func start(ctx context.Context, options patroni.Options) (*patroni.Site, error) 
 	s, err := patroni.Open(ctx, options)
 	if err != nil {
 		return s, err
-	}
-	if s.Cluster != nil {
-		if _, err := s.Shell(ctx, "echo '  bind :6432' >>haproxy.cfg"); err != nil {
-			return s, err
-		}
 	}
 	if err := s.Deploy(ctx); err != nil {
 		return s, err

@@ -11,9 +11,19 @@ import (
 	"github.com/instarhq/instar/e2e/patroni"
 )
 
+// goalThroughput is the least share of the transactions that instar must leave.
+const goalThroughput = 0.9
+
+func judgeThroughput(with, without float64) error {
+	if share := with / without; share < goalThroughput {
+		return fmt.Errorf("%.2f of the transactions is below the goal of %.2f", share, goalThroughput)
+	}
+	return nil
+}
+
 // On both sites, pgbench calls the HAProxy on the machine of the primary.
 
-// measureThroughput calls from a machine outside the cluster. With instar, that passes the route.
+// measureThroughput calls from a machine outside the cluster. With instar, it calls the route.
 func measureThroughput(ctx context.Context, s *patroni.Site, _ patroni.Roles) (float64, error) {
 	roles, err := s.AwaitRoles(ctx)
 	if err != nil {
@@ -24,18 +34,6 @@ func measureThroughput(ctx context.Context, s *patroni.Site, _ patroni.Roles) (f
 		return 0, err
 	}
 	return countTransactions(ctx, s.Lab.WrapClient([]string{"pgbench", s.URL(m).String()}))
-}
-
-// measureAtHAProxy calls from there, too, but at the port that the guide opens for such clients.
-func measureAtHAProxy(ctx context.Context, s *patroni.Site, roles patroni.Roles) (float64, error) {
-	m, err := s.MachineOf(ctx, roles.Primary)
-	if err != nil {
-		return 0, err
-	}
-
-	address := s.URL(m)
-	address.Host = address.Hostname() + ":6432"
-	return countTransactions(ctx, s.Lab.WrapClient([]string{"pgbench", address.String()}))
 }
 
 const application = `service "app" {

@@ -93,6 +93,7 @@ func (d *Driver) Hold(_ context.Context, id string, limits sdk.HoldLimits) error
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	r.Hold(limits)
+	d.updateWays()
 	if err := d.saveHold(id, &limits); err != nil {
 		return err
 	}
@@ -108,6 +109,7 @@ func (d *Driver) Release(_ context.Context, id string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	r.Release()
+	d.updateWays()
 	if err := d.saveHold(id, nil); err != nil {
 		return err
 	}

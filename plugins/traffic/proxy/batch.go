@@ -184,6 +184,7 @@ func (d *Driver) commit(c *change) error {
 		c.closeSockets()
 		return err
 	}
+	d.ways.CloseOthers(d.wantedWays())
 	d.routes = c.routes
 	left := make(map[string]bool) // addresses that have lost a route
 	for _, r := range c.requests {
@@ -217,6 +218,7 @@ func (d *Driver) commit(c *change) error {
 			gone.Remove(r.remove.Drain)
 		}
 	}
+	d.updateWays()
 	d.pruneUnused()
 	d.probes.Changed()
 	return nil

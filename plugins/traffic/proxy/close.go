@@ -11,6 +11,7 @@ func (d *Driver) Close(ctx context.Context) error {
 	d.mu.Lock()
 	first, inCharge := !d.closed, !d.superseded && d.dir != ""
 	d.closed = true
+	d.updateWays()
 	if first && inCharge {
 		// From here on, another process can start from the state on disk.
 		d.server.Retire()

@@ -60,6 +60,7 @@ func (d *Driver) closeListenersAfter(ctx context.Context, grace time.Duration) {
 		}
 		d.listeners[address] = &listenState{}
 	}
+	d.updateWays()
 	d.probes.Changed()
 	d.mu.Unlock()
 	done := make(chan struct{})

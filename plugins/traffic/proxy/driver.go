@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/instarhq/instar/plugins/traffic/proxy/bypass"
 	"github.com/instarhq/instar/plugins/traffic/proxy/front"
 	"github.com/instarhq/instar/plugins/traffic/proxy/handover"
 	"github.com/instarhq/instar/plugins/traffic/proxy/names"
@@ -62,6 +63,8 @@ type Driver struct {
 	superseded  bool         // another process has taken over
 	closed      bool
 	departure   departure
+	ways        *bypass.Ways
+	looksAtWays bool // updateWays has a timer
 }
 
 // Option changes how a driver is made.
@@ -85,6 +88,7 @@ func New(options ...Option) *Driver {
 		o(d)
 	}
 	d.server = front.NewServer(d.logger)
+	d.ways = bypass.New(d.logger)
 	d.names = names.NewServer(names.SystemResolvers, d.probes.Changed)
 	// Only if the daemon has launched it: a program that is started by hand must not take over from the running driver.
 	launched := os.Getenv(wire.Handshake.MagicCookieKey) == wire.Handshake.MagicCookieValue
@@ -146,6 +150,7 @@ func (d *Driver) Configure(_ context.Context, req sdk.ConfigureRequest) error {
 	d.server.Set(settings)
 	d.names.Serve(settings.Names)
 	d.setLeaving(&settings)
+	d.updateWays()
 	return nil
 }
 

@@ -169,6 +169,7 @@ func (d *Driver) openMissingListeners() bool {
 	for address, p := range d.listeners {
 		if p.listener == nil {
 			d.reopenListener(address)
+			d.updateWays()
 			all = all && d.listeners[address].listener != nil
 		}
 	}

@@ -49,6 +49,7 @@ func (d *Driver) observeAll(id string) (sdk.Observation, bool, error) {
 
 // observe reads one route of this process; ok is false if it is unknown here.
 func (d *Driver) observe(id string) (o sdk.Observation, ok bool) {
+	d.ways.Refresh(id)
 	now := time.Now()
 	o = sdk.Observation{Route: id}
 	if r := d.routes[id]; r != nil {

@@ -99,6 +99,7 @@ func (d *Driver) restore(dir string, lock *handover.Lock) error {
 	for _, address := range d.addresses() {
 		d.reopenListener(address)
 	}
+	d.updateWays()
 	d.probes.Changed()
 	go d.awaitSuccessor(door)
 	return nil
@@ -257,6 +258,7 @@ func (d *Driver) replacePredecessor(dir string, link *handover.Link) error {
 	link.SetTimeout(0)
 	d.dir, d.lock, d.control = dir, lock, door
 	d.predecessor = newPredecessor(link, d.logger)
+	d.updateWays()
 	d.probes.Changed()
 	go d.awaitSuccessor(door)
 	return nil

@@ -80,6 +80,7 @@ func (d *Driver) handOver(link *handover.Link) error {
 	if err := handover.MarkDraining(d.launchDir); err != nil {
 		d.logger.Warn("the daemon may end this process before its connections have ended", "error", err)
 	}
+	d.ways.Leave(d.wantedWays())
 	d.superseded = true
 	d.server.Retire()
 	d.names.Serve(nil)
@@ -216,6 +217,7 @@ func (d *Driver) awaitDrained() {
 	before := d.predecessor
 	d.mu.Unlock()
 	_ = d.server.Drained(context.Background()) // fails only when its context ends
+	d.awaitWays()
 	d.awaitCounted()
 	if before != nil {
 		<-before.gone

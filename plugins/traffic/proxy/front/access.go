@@ -71,3 +71,9 @@ func (l *Listener) checkAccess(c *client, rules *Rules) error {
 
 // IsBridgeOnly reports whether the listeners serve only clients on the bridges of this machine.
 func (s *Server) IsBridgeOnly() bool { return s.settings.Load().Access.BridgeOnly }
+
+// AdmitsAll reports whether the listeners serve every client, and expect nothing from it but its own data.
+func (s *Server) AdmitsAll() bool {
+	settings := s.settings.Load()
+	return !settings.Access.BridgeOnly && settings.Access.Routes == nil && len(settings.ProxyProtocolFrom) == 0
+}

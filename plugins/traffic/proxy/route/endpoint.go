@@ -32,8 +32,9 @@ type Endpoint struct {
 	expiry  *time.Timer // ends long-lived connections after the pool has stopped getting new requests
 	expired bool
 
-	left     bool // no longer part of the route
-	deadline *time.Timer
+	left      bool // no longer part of the route
+	deadline  *time.Timer
+	isOverdue bool // the deadline has passed
 }
 
 // Idle returns the idle connections of one protocol.

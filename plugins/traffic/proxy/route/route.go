@@ -33,6 +33,7 @@ type Route struct {
 	generation uint64
 	options    *Options
 	balance    Balance
+	drain      time.Duration
 	pools      []*pool
 	active     []*pool // those with a weight
 	endpoints  map[sdk.Endpoint]*Endpoint
@@ -60,6 +61,7 @@ func (r *Route) Apply(spec sdk.Route, options *Options) {
 	own := *options
 	own.Filter = own.Filter.OrPrevious(r.options.Filter)
 	r.generation, r.options, r.balance = spec.Generation, &own, options.Balance
+	r.drain = drainOf(spec.Drain)
 	old := r.endpoints
 	r.endpoints = make(map[sdk.Endpoint]*Endpoint)
 	r.pools, r.active = nil, nil
@@ -67,7 +69,7 @@ func (r *Route) Apply(spec sdk.Route, options *Options) {
 		np := &pool{revision: p.Revision, weight: p.Weight, preview: p.Preview}
 		for _, e := range p.Endpoints {
 			ep := r.addEndpoint(old, e)
-			r.setServing(ep, p.Weight > 0, drainOf(spec.Drain))
+			r.setServing(ep, p.Weight > 0, r.drain)
 			np.endpoints = append(np.endpoints, ep)
 			if slices.Contains(p.Preferred, e.ID) {
 				np.prefer(ep)
@@ -80,7 +82,7 @@ func (r *Route) Apply(spec sdk.Route, options *Options) {
 	}
 	for key, e := range old {
 		if _, stays := r.endpoints[key]; !stays {
-			r.removeEndpoint(key, e, drainOf(spec.Drain))
+			r.removeEndpoint(key, e, r.drain)
 		}
 	}
 	r.closeIdle()
@@ -104,7 +106,7 @@ func (r *Route) addEndpoint(old map[sdk.Endpoint]*Endpoint, key sdk.Endpoint) *E
 		e = r.draining[key]
 		if e != nil {
 			delete(r.draining, key)
-			e.left = false
+			e.left, e.isOverdue = false, false
 			e.deadline.Stop()
 			e.idle[0].Open()
 			e.idle[1].Open()
@@ -127,18 +129,22 @@ func (r *Route) setServing(e *Endpoint, serving bool, drain time.Duration) {
 	case serving:
 		e.stopExpiry()
 	case e.serving:
-		var expiry *time.Timer
-		expiry = time.AfterFunc(drain, func() {
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			if e.expiry == expiry {
-				e.expired = true
-				e.abortLongLived()
-			}
-		})
-		e.expiry = expiry
+		r.startExpiry(e, drain)
 	}
 	e.serving = serving
+}
+
+func (r *Route) startExpiry(e *Endpoint, drain time.Duration) {
+	var expiry *time.Timer
+	expiry = time.AfterFunc(drain, func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if e.expiry == expiry {
+			e.expired = true
+			e.abortLongLived()
+		}
+	})
+	e.expiry = expiry
 }
 
 // removeEndpoint removes an endpoint from the route. Its requests in flight may continue for drain.
@@ -155,6 +161,7 @@ func (r *Route) removeEndpoint(key sdk.Endpoint, e *Endpoint, drain time.Duratio
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if e.left {
+			e.isOverdue = true
 			e.abort()
 		}
 	})
