@@ -2,9 +2,11 @@ package drivers
 
 import (
 	"encoding/json"
-	"fmt"
+	"errors"
 	"math/rand/v2"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -26,11 +28,12 @@ func TestDockerPullIsShown(t *testing.T) {
 	c.Must(c.Args(0)...)
 
 	c.Image = image
-	applied := make(chan string, 1)
-	go func() {
-		out, err := c.Node.CLI(c.Context(), c.Args(1)...)
-		applied <- fmt.Sprint(out, err)
-	}()
+	log, err := os.Create(filepath.Join(t.TempDir(), "apply.log"))
+	harness.FailOn(t, err)
+	apply := exec.CommandContext(c.Context(), c.Node.Binary("instar"), c.Args(1)...)
+	apply.Env, apply.Stdout, apply.Stderr = c.Node.Environment(), log, log
+	harness.FailOn(t, errors.Join(apply.Start(), log.Close()))
+
 	c.Await("the rollout begins", func() bool { return c.Rollout().Number == 2 })
 	c.Await("some of the image is there", func() bool {
 		var view core.RolloutView
@@ -50,10 +53,13 @@ func TestDockerPullIsShown(t *testing.T) {
 			t.Errorf("instar %v does not show the pull:\n%s", command, out)
 		}
 	}
+	c.Await("apply shows the pull, once it is slow", func() bool {
+		out, err := os.ReadFile(log.Name())
+		harness.FailOn(t, err)
+		return strings.Contains(string(out), "getting the artifact: ")
+	})
 	release()
-	if out := <-applied; !strings.Contains(out, "% of the artifact") {
-		t.Errorf("apply does not show the pull:\n%s", out)
-	}
+	harness.FailOn(t, apply.Wait())
 	c.Settled("a pull")
 	if r := c.Rollout(); r.Phase != core.RolloutSucceeded {
 		t.Fatalf("rollout %s is %s, want succeeded", r.ID(), r.Phase)

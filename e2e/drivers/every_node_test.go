@@ -129,7 +129,7 @@ func TestEveryNodeRollsWithPublishedPort(t *testing.T) {
 	}
 
 	declare("only-n1", "0")
-	l.run(1, "plan watch.hcl", "allowed_privileged (node n2)")
+	l.run(1, "plan watch.hcl", `allowed_privileged = ["only-n1"] } (node n2)`)
 	for _, version := range []string{"1", "2"} {
 		declare("watch", version)
 		l.run(0, "apply -yes -timeout 2m watch.hcl")
