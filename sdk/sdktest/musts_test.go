@@ -57,6 +57,7 @@ var uncheckedMusts = map[string]string{
 	"be able to reach any other":       "the suite runs on one node",
 	"mean the same as for the driver":  "the suite does not know which values of these attributes a target allows",
 	"have the values of":               "the suite does not know a valid value of such an attribute",
+	"still count and drain them":       "the suite's endpoints are no processes of their own",
 }
 
 // otherMusts are no duties of a driver.

@@ -166,7 +166,7 @@ var Unseen = []struct{ Fields, Reason string }{
 	{"ErrorDetail.retry_after FetchResponse.total", "it is an optional estimate"},
 	{"ProbeResponse.attributes,capacity Instance.zone", "it is optional, and only the driver knows the right value"},
 	{
-		"ConfigureRequest.target,node CreateRequest.grace,overlaps LogsRequest.whole_lines",
+		"ConfigureRequest.target,node CreateRequest.grace,overlaps LogsRequest.whole_lines Pool.direct",
 		"the contract lets a driver ignore it",
 	},
 	{"CreateRequest.checks Instance.readiness Readiness.checked", "a driver may leave the checks to the daemon"},
