@@ -3,9 +3,11 @@ package proxy_test
 import (
 	"context"
 	"errors"
+	"flag"
 	"net"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -128,6 +130,14 @@ func TestBrokenStateFileIsNotIgnored(t *testing.T) {
 
 // If the state cannot be saved, Apply fails, and nothing has changed: here, on disk, and after a restart.
 func TestDiskFull(t *testing.T) {
+	// go test lists opened files in a log for its cache. The limit would hit that log, too, so a child runs the test.
+	if flag.Lookup("test.testlogfile").Value.String() != "" {
+		if out, err := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$").CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		return
+	}
+
 	r := newRig(t)
 	r.apply(pool(1, revision(t, 1)))
 	whole := r.route
