@@ -28,7 +28,8 @@ const (
 //	12 comparisons of copies, and what restores, drills and targets prove: LevelVerified
 //	13 restores that set data aside by a rename, and that are undone as a whole; builds, forwarded ports and
 //	   tasks before a stop: LevelWhole
-const Level = LevelWhole
+//	14 the answers that a rollout has counted, inputs of builds, packed history, and reverted volumes: LevelLasting
+const Level = LevelLasting
 
 // LevelRolling is the level that rolling rollouts came with.
 const LevelRolling = 2
@@ -67,6 +68,9 @@ const LevelVerified = 12
 
 // LevelWhole is the level at which a restore replaces all parts of a service or none.
 const LevelWhole = 13
+
+// LevelLasting is the level at which every node reads packed history, and notices a volume that was reverted.
+const LevelLasting = 14
 
 // ClusterObject is the id of the only Cluster object.
 const ClusterObject = "cluster"
