@@ -110,7 +110,7 @@ func SignInterim(dataDir string, record *Record, now time.Time) (time.Time, erro
 	if old == nil {
 		return time.Time{}, core.Errorf(core.CodeNotFound, "node %q has no certificate", record.Node)
 	}
-	if !now.Before(old.NotBefore) && now.Before(old.NotAfter) {
+	if isValidAt(old, now) {
 		return time.Time{}, core.Errorf(core.CodeConflict, "the certificate of node %q is valid until %s",
 			record.Node, old.NotAfter.Format(time.DateOnly)).
 			WithHint("start instard; to replace a valid certificate: instar cluster certificate renew %s", record.Node)

@@ -13,13 +13,12 @@ import (
 )
 
 const (
-	riskyLag    = 1000                // records that a member is behind
-	riskyExpiry = 14 * 24 * time.Hour // until a certificate expires; it should have been renewed long before
-	riskyOffset = time.Minute         // between clocks; members answer within statusTimeout
+	riskyLag    = 1000        // records that a member is behind
+	riskyOffset = time.Minute // between clocks; members answer within statusTimeout
 )
 
-// risks returns what an operator should know about the cluster, worst first.
-func risks(s *core.ClusterStatus, now time.Time) []core.Risk {
+// risks returns what an operator should know about the cluster, worst first. s.Risks has those of certificateRisks.
+func risks(s *core.ClusterStatus) []core.Risk {
 	out := []core.Risk{}
 	add := func(code core.ProblemCode, severity core.Severity, node, hint, format string, args ...any) {
 		out = append(out, core.Risk{
@@ -34,9 +33,15 @@ func risks(s *core.ClusterStatus, now time.Time) []core.Risk {
 		}
 		add(core.ProblemNoLeader, core.SeverityCritical, "", hint,
 			"%s: no changes and no replacements until there is one; running instances keep running", message)
+
+		// All members refuse this node, so it knows nothing about them.
+		if own := invalidCertificate(s, s.Node); own != nil {
+			return append(out, *own)
+		}
 	}
+	out = append(out, s.Risks...)
 	for i := range s.Members {
-		memberRisks(&s.Members[i], s.Leader != "", now, add)
+		memberRisks(&s.Members[i], s.Leader != "", add)
 	}
 	quorumRisks(s, add)
 	versionRisks(s, add)
@@ -51,7 +56,7 @@ func risks(s *core.ClusterStatus, now time.Time) []core.Risk {
 
 type addRisk func(code core.ProblemCode, severity core.Severity, node, hint, format string, args ...any)
 
-func memberRisks(m *core.MemberView, hasLeader bool, now time.Time, add addRisk) {
+func memberRisks(m *core.MemberView, hasLeader bool, add addRisk) {
 	name := m.Member.Name
 	remedy := "start instard there again" // without a leader no member can be removed
 	if hasLeader {
@@ -79,29 +84,10 @@ func memberRisks(m *core.MemberView, hasLeader bool, now time.Time, add addRisk)
 			"it gets the key from another voter when it becomes the leader; if none has it, no machine can join",
 			"voter %s does not have the CA's key", name)
 	}
-	switch {
-	case m.Expires.IsZero():
-	case now.After(m.Expires):
-		add(core.ProblemNodeCertificate, core.SeverityCritical,
-			name, expiredRemedy(m), "the certificate of %s has expired on %s",
-			name, m.Expires.Format(time.DateOnly))
-	case m.Expires.Sub(now) < riskyExpiry:
-		add(core.ProblemNodeCertificate, core.SeverityWarning,
-			name, "it is renewed automatically while there is a leader; see the log of instard there",
-			"the certificate of %s expires on %s", name, m.Expires.Format(time.DateOnly))
-	}
 	if m.Member.Drain != nil {
 		add(core.ProblemNodeDrained, core.SeverityNotice, name, "instar node drain -undo "+name, "%s is drained since %s",
 			name, m.Member.Drain.Since.Format("2006-01-02 15:04"))
 	}
-}
-
-func expiredRemedy(m *core.MemberView) string {
-	if m.Member.Role == core.RoleVoter {
-		return "if the clocks are right: stop instard there, run instard cluster renew, and start it again"
-	}
-	return "if the clocks are right: instar cluster remove " + m.Member.Name +
-		", and let it join again with an empty data directory"
 }
 
 func quorumRisks(s *core.ClusterStatus, add addRisk) {
@@ -184,7 +170,23 @@ func explainNoLeader(s *core.ClusterStatus) (message, hint string) {
 			"its instances and proxies keep running: instard teardown ends them; to use the machine again, join with " +
 				"an empty data directory"
 	}
+	if own := invalidCertificate(s, s.Node); own != nil {
+		return fmt.Sprintf("%s cannot reach a leader, because %s", s.Node, own.Message), own.Hint
+	}
+
+	// A voter that has shown an invalid certificate runs, so it is not lost.
 	missing := unreachableVoters(s)
+	for _, name := range missing {
+		if other := invalidCertificate(s, name); other != nil && s.Voters-len(missing) < s.Quorum {
+			return fmt.Sprintf("no leader: %d of %d voters must agree, and %s", s.Quorum, s.Voters, other.Message), other.Hint
+		}
+	}
+
+	if other := memberWithLeader(s); other != nil {
+		return fmt.Sprintf("no leader reaches %s, but %s reports the leader %s", s.Node, other.Node, other.Leader),
+			fmt.Sprintf("repeat it in a moment; if it stays so, run `instar cluster status` on %s. If that does not list %s, "+
+				"it was removed and must join again; otherwise `instard check` finds missing firewall rules", other.Node, s.Node)
+	}
 	if len(missing) == 0 || s.Voters-len(missing) >= s.Quorum {
 		return "no leader: the voters are electing one, or do not reach each other",
 			"repeat it in a moment; if it stays so, check the network between the voters: each must reach the others " +
@@ -195,6 +197,21 @@ func explainNoLeader(s *core.ClusterStatus) (message, hint string) {
 		fmt.Sprintf("start instard on %s again, or repair the network; only if they are lost for good: instard "+
 			"cluster recover "+
 			`on a remaining node (docs/operation/cluster.md, "When most voters are gone")`, names)
+}
+
+// memberWithLeader returns the report of another member that has a leader, unless this node has found that leader to
+// be unreachable: a member names a dead leader until its next election.
+func memberWithLeader(s *core.ClusterStatus) *core.Replica {
+	missing := unreachableVoters(s)
+	for _, m := range s.Members {
+		if m.Replica == nil || m.Member.Name == s.Node {
+			continue
+		}
+		if leader := m.Replica.Leader; leader != "" && leader != s.Node && !slices.Contains(missing, leader) {
+			return m.Replica
+		}
+	}
+	return nil
 }
 
 // removalReason reports whether the node that makes the status was removed, and why. The last state that a removed node

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/identity/ca"
 )
 
 // status is that of a cluster of voters, some of which answer.
@@ -28,7 +29,9 @@ func TestAdviceWithoutALeader(t *testing.T) {
 	removed.Node, removed.Members[0].Member.State, removed.Members[0].Member.Reason = "n1", core.MemberLeaving,
 		"removed by local:ann"
 	expired := status("", true, false, false)
-	expired.Members[0].Expires = time.Date(2020, 1, 2, 0, 0, 0, 0, time.UTC)
+	expired.Node, expired.Members[0].Expires = "n1", time.Date(2020, 1, 2, 0, 0, 0, 0, time.UTC)
+	forgotten := status("", true, true, false)
+	forgotten.Node, forgotten.Members[1].Replica = "n1", &core.Replica{Node: "n2", Leader: "n7"}
 	for name, c := range map[string]struct {
 		status *core.ClusterStatus
 		want   []string
@@ -41,8 +44,9 @@ func TestAdviceWithoutALeader(t *testing.T) {
 		"a certificate has expired": {
 			expired,
 			[]string{"the certificate of n1 has expired on 2020-01-02", "instard cluster renew"},
-			"renewed automatically",
+			"cluster recover",
 		},
+		"the others have a leader": {forgotten, []string{"n2 reports the leader n7", "it was removed"}, "electing"},
 		"one of two is gone": {
 			status("", true, false), []string{"n2 does not answer", "instard cluster recover"}, "cluster remove",
 		},
@@ -56,7 +60,8 @@ func TestAdviceWithoutALeader(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var text strings.Builder
-			for _, r := range risks(c.status, time.Now()) {
+			c.status.Risks = certificateRisks(c.status, nil, "/data", time.Now())
+			for _, r := range risks(c.status) {
 				text.WriteString(r.Message + " (" + r.Hint + ")\n")
 			}
 			for _, want := range c.want {
@@ -89,6 +94,24 @@ func TestClockRisks(t *testing.T) {
 		})
 		if strings.Join(got, "; ") != want {
 			t.Errorf("%v: %q, want %q", offsets, got, want)
+		}
+	}
+}
+
+func TestAuthorityWarnsBeforeItExpires(t *testing.T) {
+	authority, err := ca.New("prod", "0123456789abcdef", time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	cluster := core.Cluster{CA: []string{authority.PEM()}}
+	for daysLeft, want := range map[int]core.Severity{181: "", 179: core.SeverityWarning, 13: core.SeverityCritical} {
+		var got core.Severity
+		for _, r := range authorityRisks(&cluster, authority.NotAfter().AddDate(0, 0, -daysLeft)) {
+			got = r.Severity
+		}
+		if got != want {
+			t.Errorf("%d days before its end: %q, want %q", daysLeft, got, want)
 		}
 	}
 }

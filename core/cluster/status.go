@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -46,7 +47,7 @@ func (c *Cluster) status(ctx context.Context, asksAll bool) (core.ClusterStatus,
 			out.Members = append(out.Members, c.memberView(view, name, m, servers, out.Leader))
 		}
 	}
-	c.probe(ctx, out.Members, own, func(m *core.MemberView) bool {
+	seen := c.probe(ctx, out.Members, own, func(m *core.MemberView) bool {
 		return asksAll || m.Member.Name == own.Node || m.Status == nil || m.Status.State == core.NodeReady
 	})
 	for _, m := range out.Members {
@@ -61,7 +62,11 @@ func (c *Cluster) status(ctx context.Context, asksAll bool) (core.ClusterStatus,
 	}
 	countVoters(&out)
 	out.Addresses = addressViews(view, out.Members)
-	out.Risks = append(risks(&out, c.now()), rotationRisks(view, &out, c.now())...)
+
+	seen[c.cfg.Node] = c.cfg.Credentials.Leaf()
+	correctExpiry(&out, seen)
+	out.Risks = slices.Concat(certificateRisks(&out, seen, c.cfg.DataDir, c.now()), authorityRisks(&cluster, c.now()))
+	out.Risks = append(risks(&out), rotationRisks(view, &out, c.now())...)
 	return out, nil
 }
 
@@ -114,10 +119,11 @@ func (c *Cluster) probeAll(ctx context.Context, members []core.MemberView, own c
 // probe is probeAll for some of the members. The others count as unreachable.
 func (c *Cluster) probe(
 	ctx context.Context, members []core.MemberView, own core.Replica, isAsked func(*core.MemberView) bool,
-) {
+) seenCertificates {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	var group sync.WaitGroup
+	failures := make([]error, len(members))
 	for i := range members {
 		m := &members[i]
 		if !isAsked(m) {
@@ -129,7 +135,7 @@ func (c *Cluster) probe(
 				r, err = c.Probe(ctx, m.Member.Name)
 			}
 			if err != nil {
-				m.Error = err.Error()
+				m.Error, failures[i] = err.Error(), err
 				return
 			}
 			m.Reachable, m.Replica = true, &r
@@ -139,6 +145,12 @@ func (c *Cluster) probe(
 		})
 	}
 	group.Wait()
+
+	seen := seenCertificates{}
+	for i, err := range failures {
+		seen[members[i].Member.Name] = outOfDate(err)
+	}
+	return seen
 }
 
 // countVoters sets the number of voters, of the quorum, and of voters that may fail.

@@ -23,8 +23,9 @@ import (
 const (
 	// Lifetime is the lifetime of the CA's certificate.
 	Lifetime = 10 * 365 * 24 * time.Hour
-	// Skew is the accepted difference between the clocks of two machines: certificates are valid from this long ago.
-	Skew = 5 * time.Minute
+	// Skew is how far the signer's clock may be ahead: certificates are valid from this long ago. It covers a hardware
+	// clock that is set to the local time of any zone.
+	Skew = 24 * time.Hour
 
 	certBlock = "CERTIFICATE"
 	keyBlock  = "PRIVATE KEY"
@@ -57,7 +58,8 @@ func New(name, id string, now time.Time) (*CA, error) {
 		Subject: pkix.Name{
 			Organization: []string{"instar " + name}, CommonName: "instar CA " + id, SerialNumber: identity.Serial(serial),
 		},
-		NotBefore: now.Add(-Skew), NotAfter: now.Add(Lifetime),
+		// If this clock is ahead, the CA must still be able to sign valid certificates after the clock is corrected.
+		NotBefore: time.Unix(0, 0), NotAfter: now.Add(Lifetime),
 		IsCA: true, BasicConstraintsValid: true, MaxPathLen: 0, MaxPathLenZero: true,
 		KeyUsage:                    x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 		PermittedDNSDomainsCritical: true, // all name constraints are critical, in spite of the field's name

@@ -48,6 +48,14 @@ func (c *CA) SignNode(csr []byte, node string, now time.Time) (Issued, error) {
 // SignInterim is SignNode for a certificate that the store does not know. It is needed only until the cluster has a
 // leader again.
 func (c *CA) SignInterim(csr []byte, node string, now time.Time) (Issued, error) {
+	// Earlier releases made CAs that are valid only from their creation on.
+	if now.Before(c.cert.NotBefore) {
+		return Issued{}, core.Errorf(core.CodeConflict,
+			"the cluster's CA is not valid before %s: a clock was ahead when it was made, or this clock is behind now",
+			c.cert.NotBefore.Format(time.RFC3339)).
+			WithHint("wait until then. Or set all clocks to that time, start instard, and run `instar cluster certificate " +
+				"renew -ca`; then correct the clocks, restart instard, and follow `instar status`")
+	}
 	return c.signNode(csr, node, now, InterimLifetime)
 }
 

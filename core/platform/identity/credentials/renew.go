@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/identity/ca"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
@@ -126,8 +127,9 @@ func (s *Store) regularRenewal(random float64) time.Time {
 	if leaf == nil {
 		return s.Now()
 	}
-	life := leaf.NotAfter.Sub(leaf.NotBefore)
-	return leaf.NotBefore.Add(time.Duration((0.5 + 0.3*random) * float64(life)))
+	signed := leaf.NotBefore.Add(ca.Skew)
+	life := leaf.NotAfter.Sub(signed)
+	return signed.Add(time.Duration((0.5 + 0.3*random) * float64(life)))
 }
 
 func (s *Store) renewOnce(ctx context.Context, r Renewal) error {

@@ -90,8 +90,8 @@ func TestCertificateIsRenewedInTime(t *testing.T) {
 	}
 }
 
-// If the clock of the signing node is a day ahead, all other nodes would refuse the new certificate for a day. So the
-// node keeps the current one, and requests another one.
+// If the clock of the signing node is two days ahead, all other nodes would refuse the new certificate for a day. So
+// the node keeps the current one, and requests another one.
 func TestCertificateOfTheFutureIsNotTaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		authority := newCA(t, cluster)
@@ -100,8 +100,8 @@ func TestCertificateOfTheFutureIsNotTaken(t *testing.T) {
 		var behind atomic.Int64
 		s.Now = func() time.Time { return time.Now().Add(-time.Duration(behind.Load())) }
 		asked := renewing(t, s, authority, 0, func(int) error { return nil })
-		behind.Store(int64(day)) // of the signer's clock, that is
-		<-time.After(46*day + time.Hour)
+		behind.Store(int64(2 * day)) // of the signer's clock, that is
+		<-time.After(47*day + time.Hour)
 		synctest.Wait()
 		if len(asked.all()) == 0 || serial(t, s) != first {
 			t.Fatalf("%d requests, serial %s, before %s", len(asked.all()), serial(t, s), first)

@@ -72,8 +72,8 @@ func TestHandshake(t *testing.T) {
 	sameID := newCA(t, cluster) // made with only the cluster's id
 	n1, n2 := member(t, authority, "n1", now), member(t, authority, "n2", now)
 	expired := member(t, authority, "n2", now.Add(-ca.NodeLifetime-time.Hour))
-	future := member(t, authority, "n2", now.Add(time.Hour))
-	skewed := member(t, authority, "n2", now.Add(4*time.Minute))
+	future := member(t, authority, "n2", now.Add(25*time.Hour))
+	skewed := member(t, authority, "n2", now.Add(14*time.Hour))
 	forged := member(t, sameID, "n2", now)
 	foreign := member(t, newCA(t, "fedcba9876543210"), "n2", now)
 	none := open(t, t.TempDir())
@@ -84,17 +84,17 @@ func TestHandshake(t *testing.T) {
 		server, client *tls.Config
 		refusal        string // part of the error of one side; empty: it works
 	}{
-		"members":                   {n1.Server(alpn), n2.Client("n1", alpn), ""},
-		"any member":                {n1.Server(alpn), n2.Client("", alpn), ""},
-		"clocks four minutes apart": {n1.Server(alpn), skewed.Client("n1", alpn), ""},
-		"another node answers":      {n1.Server(alpn), n2.Client("n3", alpn), `node "n3" was called, "n1" answers`},
-		"expired client":            {n1.Server(alpn), expired.Client("n1", alpn), "expired on"},
-		"expired server":            {expired.Server(alpn), n1.Client("n2", alpn), "expired on"},
-		"not valid yet":             {n1.Server(alpn), future.Client("n1", alpn), "is not valid before"},
-		"forged client":             {n1.Server(alpn), forged.Client("", alpn), "not signed by this cluster's CA"},
-		"forged server":             {forged.Server(alpn), n1.Client("n2", alpn), "not signed by this cluster's CA"},
-		"another cluster's client":  {n1.Server(alpn), foreign.Client("", alpn), "not signed by this cluster's CA"},
-		"another cluster's server":  {foreign.Server(alpn), n1.Client("n2", alpn), "not signed by this cluster's CA"},
+		"members":                  {n1.Server(alpn), n2.Client("n1", alpn), ""},
+		"any member":               {n1.Server(alpn), n2.Client("", alpn), ""},
+		"clocks 14 hours apart":    {n1.Server(alpn), skewed.Client("n1", alpn), ""},
+		"another node answers":     {n1.Server(alpn), n2.Client("n3", alpn), `node "n3" was called, "n1" answers`},
+		"expired client":           {n1.Server(alpn), expired.Client("n1", alpn), "expired on"},
+		"expired server":           {expired.Server(alpn), n1.Client("n2", alpn), "expired on"},
+		"not valid yet":            {n1.Server(alpn), future.Client("n1", alpn), "is not valid before"},
+		"forged client":            {n1.Server(alpn), forged.Client("", alpn), "not signed by this cluster's CA"},
+		"forged server":            {forged.Server(alpn), n1.Client("n2", alpn), "not signed by this cluster's CA"},
+		"another cluster's client": {n1.Server(alpn), foreign.Client("", alpn), "not signed by this cluster's CA"},
+		"another cluster's server": {foreign.Server(alpn), n1.Client("n2", alpn), "not signed by this cluster's CA"},
 		"no certificate": {
 			n1.Server(alpn), credentials.Pinned(authority.Digest(), nil, alpn), "didn't provide a certificate",
 		},
