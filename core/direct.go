@@ -3,6 +3,7 @@ package core
 import (
 	"slices"
 	"strings"
+	"time"
 )
 
 // Preference says which instances of a pool get its requests while they accept connections.
@@ -19,6 +20,8 @@ type DirectNetwork struct {
 	Source string `json:"source,omitempty"`
 	// Lack says why the node cannot take part; empty: it can.
 	Lack string `json:"lack,omitempty"`
+	// Gap is when the node has last found its direct ports or projects without their rules; zero: never.
+	Gap time.Time `json:"gap,omitzero"`
 }
 
 // NodeAddressValue is the name of the placeholder for DirectNetwork.IP. The agent of the instance's node replaces it.

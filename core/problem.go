@@ -170,6 +170,7 @@ const (
 	ProblemSettingsDiffer  ProblemCode = "settings_differ"
 	ProblemClock           ProblemCode = "clock"
 	ProblemFirewall        ProblemCode = "firewall"
+	ProblemUnguarded       ProblemCode = "unguarded"
 	ProblemDriver          ProblemCode = "driver"
 	ProblemDiskFull        ProblemCode = "disk_full"
 	ProblemMemoryLow       ProblemCode = "memory_low"

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -16,7 +17,10 @@ import (
 )
 
 func (a *Agent) directNetwork() core.DirectNetwork {
-	return links.FindNetwork(context.Background(), a.view(), a.cfg.Node, a.cfg.Relays == nil)
+	network := links.FindNetwork(context.Background(), a.view(), a.cfg.Node, a.cfg.Relays == nil)
+	published, _ := state.Nodes.Get(a.view(), a.cfg.Node)
+	network.Gap = cmp.Or(a.cfg.Links.LastGap(), published.Direct.Gap)
+	return network
 }
 
 func (w *worker) declaredSpec() *core.Spec {

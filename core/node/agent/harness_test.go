@@ -416,6 +416,8 @@ func (alone) Admit(context.Context, string, *core.Instance) (string, error) { re
 func (alone) UpdateSiblings(context.Context) error                          { return errNotKept }
 func (alone) JudgeDirect(*firewall.Rules) firewall.Result                   { return firewall.Result{} }
 
+func (alone) LastGap() time.Time { return time.Time{} }
+
 func (alone) Guard(context.Context, *core.Instance, core.Port) (netip.AddrPort, error) {
 	return netip.AddrPort{}, errNotKept
 }

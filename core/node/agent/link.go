@@ -32,6 +32,8 @@ type Links interface {
 	Guard(ctx context.Context, inst *core.Instance, port core.Port) (netip.AddrPort, error)
 	// JudgeDirect tells whether the machine's firewall lets other nodes reach the direct ports.
 	JudgeDirect(rules *firewall.Rules) firewall.Result
+	// LastGap returns when direct ports or projects were last found without their rules; zero: not by this process.
+	LastGap() time.Time
 }
 
 const (

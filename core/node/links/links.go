@@ -69,6 +69,7 @@ type Links struct {
 	saved map[string]*listeners // by target
 	// attempts has the latest call of Open for each target.
 	attempts map[string]attempt
+	lastGap  time.Time
 }
 
 // attempt is a call of Open.

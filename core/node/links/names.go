@@ -10,6 +10,7 @@ import (
 	"maps"
 	"net/netip"
 	"sync"
+	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/pulse"
@@ -25,6 +26,11 @@ type table struct {
 	written string     // the latest definition
 	listed  string     // what nft has listed after that
 	intact  uint32     // the rulesGeneration in which nft has last listed the same
+
+	holder     *holder
+	held       string    // the definition of the held copies
+	holdFailed time.Time // zero: the last attempt to hold them has succeeded
+	isClosed   bool      // instard stops
 
 	siblings map[netip.Addr]netip.Addr // the siblingAddresses that all UDP flows follow
 	called   map[netip.AddrPort]string // the instances to which shortcuts have led
@@ -77,6 +83,7 @@ func (l *Links) keepTable(ctx context.Context) {
 	watch := l.cfg.State.Watch(core.KindService, core.KindInstance, core.KindInstanceStatus,
 		core.KindRoute, core.KindNode, core.KindMember)
 	defer watch.Stop()
+	defer l.closeTable(ctx)
 
 	for update, warned := l.updateTable, false; ; {
 		err := update(ctx)
@@ -116,6 +123,7 @@ func (l *Links) updateTable(ctx context.Context) error {
 	hasDirect := directOf(l.saved) != nil
 	l.mu.Unlock()
 	l.table.written = ""
+	l.table.release()
 	err := deleteTables(ctx, name, hasDirect)
 	if err != nil {
 		return err
@@ -161,15 +169,13 @@ func (l *Links) writeTable(ctx context.Context) (failure error) {
 	if isRouted {
 		defer func() { failure = errors.Join(failure, addNamesRoute()) }() // the guards must not wait for it
 	}
-	if wanted == l.table.written {
-		if l.table.isIntact(ctx, tables) {
-			return nil
-		}
-		if l.hasGuards() && ctx.Err() == nil {
-			l.cfg.Logger.Warn("another program has changed the table, so direct ports may have been open to all machines; "+
-				"avoid `nft flush ruleset`", "table", name)
-		}
+
+	l.noteGap(ctx, name)
+	l.keepHeld(wanted)
+	if wanted == l.table.written && l.table.isIntact(ctx, tables) {
+		return nil
 	}
+
 	l.table.written, l.table.intact = "", 0
 	_, err := nft(ctx, wanted)
 	if err != nil {

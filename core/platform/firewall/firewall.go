@@ -158,14 +158,10 @@ func Read(ctx context.Context) (*Rules, error) {
 		}
 		rules.tables = append(rules.tables, parseIPTables(program, string(text)))
 	}
-	text, err := output(ctx, "nft", "-j", "list", "ruleset")
-	if err != nil && bytes.Contains(text, []byte("not supported")) { // the kernel has no nftables
-		return rules, nil
-	}
+	tables, err := readNFTables(ctx)
 	if err != nil {
 		return nil, err
 	}
-	tables, err := parseNFTables(text)
 	// nft cannot show the extensions in the tables of iptables.
 	tables = slices.DeleteFunc(tables, func(t *table) bool {
 		return slices.ContainsFunc(rules.tables, func(read *table) bool {
@@ -173,7 +169,7 @@ func Read(ctx context.Context) (*Rules, error) {
 		})
 	})
 	rules.tables = append(rules.tables, tables...)
-	return rules, err
+	return rules, nil
 }
 
 // output runs a program. It returns nothing if that is not installed, and its complaint with an error.
