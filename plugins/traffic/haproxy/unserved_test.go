@@ -3,6 +3,8 @@ package haproxy_test
 import (
 	"net/http"
 	"net/http/httptest"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/instarhq/instar/sdk"
@@ -49,6 +51,50 @@ func TestOwnFailuresAreCounted(t *testing.T) {
 		}
 		if seen.Unserved != c.unserved || failed != c.errors {
 			t.Errorf("%s: %d unserved and %d errors, want %d and %d", name, seen.Unserved, failed, c.unserved, c.errors)
+		}
+	}
+}
+
+// HAProxy tries a request four times, and may choose another server for each attempt.
+func TestRepeatedRequestsCountOnce(t *testing.T) {
+	t.Parallel()
+	b := startBalancer(t)
+	d := b.driver()
+	living, _ := b.serveText("blue")
+
+	const requests = 6
+	for name, others := range map[string][]string{"alone": nil, "beside": {living}} {
+		dies := httptest.NewServer(http.NotFoundHandler())
+		r := next(b.route(name), pool(1, 1, append(others, dies.Listener.Addr().String())...))
+		apply(t, d, r)
+		dies.Close()
+
+		var failed atomic.Uint64
+		var clients sync.WaitGroup
+		for range requests {
+			clients.Go(func() {
+				resp, err := http.Get("http://" + r.Listen)
+				if err == nil {
+					_ = resp.Body.Close()
+				}
+				if err != nil || resp.StatusCode != http.StatusOK {
+					failed.Add(1)
+				}
+			})
+		}
+		clients.Wait()
+
+		var sum sdk.EndpointObservation
+		b.await("the end of the requests", func() bool {
+			seen := observe(t, d, r.ID)
+			sum = sdk.EndpointObservation{Requests: seen.Unserved, Errors: seen.Unserved}
+			for _, e := range seen.Pools[0].Endpoints {
+				sum.Requests, sum.Errors, sum.InFlight = sum.Requests+e.Requests, sum.Errors+e.Errors, sum.InFlight+e.InFlight
+			}
+			return sum.InFlight == 0
+		})
+		if sum.Requests != requests || sum.Errors != failed.Load() {
+			t.Errorf("%s: %d requests with %d failures count as %+v", name, requests, failed.Load(), sum)
 		}
 	}
 }

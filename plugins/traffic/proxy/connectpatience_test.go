@@ -120,11 +120,16 @@ func TestPatienceEnds(t *testing.T) {
 		if took := time.Since(began); took < 300*time.Millisecond {
 			t.Errorf("gave up after %s", took)
 		}
-		// Each request dials both endpoints once. Afterwards only one of the waiting requests dials at a time.
-		for _, e := range r.observe().Pools[0].Endpoints {
-			if e.Errors > 50 || e.State != sdk.EndpointDown || e.InFlight != 0 {
+		seen := r.observe()
+		counted := seen.Unserved
+		for _, e := range seen.Pools[0].Endpoints {
+			counted += e.Requests
+			if e.Errors != e.Requests || e.State != sdk.EndpointDown || e.InFlight != 0 {
 				t.Errorf("observed %+v", e)
 			}
+		}
+		if counted != 30 {
+			t.Errorf("30 requests count as %d", counted)
 		}
 	})
 }
@@ -150,15 +155,20 @@ func TestNoPatience(t *testing.T) {
 	})
 }
 
+// countWaiting returns how many requests of this process wait for an endpoint. Its caller must not be a parallel test.
+func countWaiting() int {
+	stacks := make([]byte, 4<<20)
+	return strings.Count(string(stacks[:runtime.Stack(stacks, true)]), ").connectPatiently(")
+}
+
 // Waiting requests go to the new revision after a switch. They count as in flight at no endpoint.
 func TestWaitingRequestsFollowSwitch(t *testing.T) {
-	t.Parallel()
 	both(t, func(t *testing.T, r *rig, c *http.Client) {
 		r.setPatience(time.Minute)
 		r.apply(pool(1, need.ClosedPort(t)))
 		answers := make(chan map[int]int, 1)
 		go func() { answers <- r.sendRequests(c, 9) }()
-		waittest.Until(t, "all have tried", func() bool { return r.endpoint().Errors >= 9 })
+		waittest.Until(t, "all have tried", func() bool { return countWaiting() >= 9 })
 		// A waiting request is in flight only while it dials.
 		waittest.Until(t, "none is in flight", func() bool { return r.endpoint().InFlight == 0 })
 		r.apply(pool(2, backend(t, ok)))
@@ -188,9 +198,10 @@ func TestClientsDisconnectWhileWaiting(t *testing.T) {
 				}
 			})
 		}
-		waittest.Until(t, "all wait", func() bool { return r.endpoint().Errors >= 50 })
+		waittest.Until(t, "all wait", func() bool { return countWaiting() >= 50 })
 		cancel()
 		wg.Wait()
+		waittest.Until(t, "each counts as one error", func() bool { return r.endpoint().Errors == 50 })
 		waittest.Until(t, "no goroutine is left", func() bool {
 			c.CloseIdleConnections()
 			return runtime.NumGoroutine() <= before

@@ -33,7 +33,7 @@ func TestRefusedDialsGoToOthers(t *testing.T) {
 		// A client may have its answer a moment before the request counts as ended.
 		waittest.Until(t, "nothing is in flight", func() bool { return r.observe().Pools[0].Endpoints[1].InFlight == 0 })
 		e := r.observe().Pools[0].Endpoints
-		if e[0].State != sdk.EndpointDown || e[0].Errors == 0 || e[0].Errors > 10 || e[1].State != sdk.EndpointUp ||
+		if e[0].State != sdk.EndpointDown || e[0].Requests != 0 || e[0].Errors != 0 || e[1].State != sdk.EndpointUp ||
 			e[1].Errors != 0 || e[1].Requests != 20 {
 			t.Errorf("observed %+v", e)
 		}

@@ -35,8 +35,8 @@ func TestProcesses(t *testing.T) {
 
 // FuzzAnswers: no answer of HAProxy makes the parsers crash.
 func FuzzAnswers(f *testing.F) {
-	f.Add("# pxname,svname,scur,stot,status,econ,eresp,hrsp_5xx,check_status,addr,mode\n" +
-		"b,s1,1,2,UP,0,0,0,* L7OK,127.0.0.1:1,http\n")
+	f.Add("# pxname,svname,scur,stot,status,econ,eresp,hrsp_5xx,check_status,addr,wretr,wredis\n" +
+		"b,s1,1,2,UP,0,0,0,* L7OK,127.0.0.1:1,0,0\n")
 	f.Add("# table: b, type: integer, size:10240, used:1\n0x7f: key=10300 use=0 exp=119968 gpc0=4 gpc0_rate(60000)=4\n")
 	f.Add("0x55: proto=tcpv4 src=127.0.0.1:5 fe=f be=b srv=s1 ts=00\n")
 	f.Add("0x7f6b5c03f750 generation 8\n")
@@ -72,19 +72,19 @@ func TestCutAnswer(t *testing.T) {
 }
 
 func TestTables(t *testing.T) {
-	servers, err := Servers("# pxname,svname,scur,stot,status,econ,eresp,hrsp_5xx,check_status,addr,mode,\n" +
-		"b,s1,1,7,DRAIN 1/2,3,4,2,* L7OK,127.0.0.1:80,http,\nb,s2,0,9,UP,3,4,0,L4OK,[::1]:80,tcp,\n\n")
+	servers, err := Servers("# pxname,svname,scur,stot,status,econ,eresp,hrsp_5xx,check_status,addr,wretr,wredis,\n" +
+		"b,s1,1,7,DRAIN 1/2,3,4,2,* L7OK,127.0.0.1:80,0,0,\nb,s2,0,9,UP,3,4,0,L4OK,[::1]:80,1,1,\n\n")
 	if err != nil || len(servers) != 2 {
 		t.Fatalf("%+v, %v", servers, err)
 	}
 	if s := servers[0]; s.Up() || !s.Draining() || s.Sessions != 1 || s.Total != 7 || s.Errors != 9 || s.Check != "L7OK" {
 		t.Errorf("%+v", s)
 	}
-	if s := servers[1]; !s.Up() || s.Errors != 7 || s.Address != "[::1]:80" {
+	if s := servers[1]; !s.Up() || s.Total != 7 || s.Errors != 7 || s.Address != "[::1]:80" {
 		t.Errorf("%+v", s)
 	}
-	quoted, err := Servers("# pxname,svname,scur,stot,status,econ,eresp,hrsp_5xx,check_status,addr,mode,\n" +
-		"\"a \"\"b\"\", c\",s1,1,7,UP,0,0,0,\"\",127.0.0.1:80,http,\nb,s2,0,\n")
+	quoted, err := Servers("# pxname,svname,scur,stot,status,econ,eresp,hrsp_5xx,check_status,addr,wretr,wredis,\n" +
+		"\"a \"\"b\"\", c\",s1,1,7,UP,0,0,0,\"\",127.0.0.1:80,0,0,\nb,s2,0,\n")
 	if err != nil || len(quoted) != 1 || quoted[0].Backend != `a "b", c` || quoted[0].Check != "" ||
 		quoted[0].Address != "127.0.0.1:80" {
 		t.Errorf("%+v, %v", quoted, err)

@@ -16,7 +16,7 @@ type Server struct {
 	Status        string // such as "UP", "DRAIN 1/2", "MAINT"
 	Check         string // such as "L7OK", "L4CON"; "INI" before the first
 	Sessions      int    // under way
-	Total         uint64 // begun
+	Total         uint64 // begun, without the attempts that were repeated
 	Errors        uint64 // 5xx answers, and connections or answers that failed
 }
 
@@ -60,10 +60,12 @@ func Servers(text string) ([]Server, error) {
 			n, _ := strconv.ParseUint(cell(c), 10, 64) // empty where it means nothing
 			return n
 		}
+		// HAProxy counts a session for each attempt to connect, at the same server or at another one.
+		repeated := min(number(total), number(retries)+number(redispatches))
 		s := Server{
 			Backend: cell(proxyName), Name: cell(serverName), Address: cell(address),
 			Status: cell(status), Check: strings.TrimPrefix(cell(checkStatus), "* "),
-			Sessions: int(number(current)), Total: number(total),
+			Sessions: int(number(current)), Total: number(total) - repeated,
 			// HAProxy's own 502, 503 and 504 are not among the answers of a server.
 			Errors: number(answers5xx) + number(connectErrors) + number(answerErrors),
 		}
@@ -86,10 +88,12 @@ const (
 	answers5xx
 	checkStatus
 	address
+	retries
+	redispatches
 )
 
 var columns = []string{
-	"pxname", "svname", "scur", "stot", "status", "econ", "eresp", "hrsp_5xx", "check_status", "addr",
+	"pxname", "svname", "scur", "stot", "status", "econ", "eresp", "hrsp_5xx", "check_status", "addr", "wretr", "wredis",
 }
 
 // fields splits a line of comma-separated values. Values with a comma or a quote are in quotes.

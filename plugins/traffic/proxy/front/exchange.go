@@ -126,9 +126,24 @@ const lastDial = 100 * time.Millisecond
 // once: the request cannot be sent twice.
 func (x *exchange) reach(ctx context.Context, r *route.Route, ask route.ClaimOptions, once bool) error {
 	err := x.connect(ctx, r, ask, once)
-	if x.patience <= 0 || !errors.Is(err, route.ErrUnreachable) {
-		return err
+	if err == nil {
+		return nil
 	}
+
+	if x.patience > 0 && errors.Is(err, route.ErrUnreachable) {
+		err = x.connectPatiently(ctx, r, ask, once)
+	}
+
+	// A client that leaves while no endpoint accepts a connection has seen a failure, too.
+	if errors.Is(err, route.ErrUnreachable) || errors.Is(err, route.ErrClientGone) {
+		x.flight.GiveUp()
+	}
+	return err
+}
+
+// connectPatiently repeats connect until the patience ends.
+func (x *exchange) connectPatiently(ctx context.Context, r *route.Route, ask route.ClaimOptions, once bool) error {
+	err := route.ErrUnreachable
 	if x.until.IsZero() {
 		x.until = time.Now().Add(x.patience)
 	}

@@ -80,6 +80,9 @@ func (r *Route) assign(f *Flight, ask ClaimOptions) error {
 		}
 		return ErrNoEndpoint
 	}
+	if f.route != r {
+		f.refused = nil // the lock of another route guards it
+	}
 	f.route, f.pool, f.Endpoint = r, p, e
 	f.Revision, f.Preview = p.revision, ask.Preview != 0
 	f.HTTP2 = r.options.HTTP2 || e.http2

@@ -349,7 +349,9 @@ func TestCounters(t *testing.T) {
 	if e.Requests != 2 || e.Errors != 1 || e.InFlight != 0 || e.Latency.Count != 2 {
 		t.Errorf("counted %+v; aborted requests are not errors, and undelivered ones do not count as requests", e)
 	}
-	claim(t, r, route.ClaimOptions{}).Unreached("refused")
+	refused := claim(t, r, route.ClaimOptions{})
+	refused.Unreached("refused")
+	refused.GiveUp()
 	e = r.Observe(time.Now()).Pools[0].Endpoints[0]
 	if e.Requests != 3 || e.Errors != 2 || e.State != sdk.EndpointDown {
 		t.Errorf("after a refused dial: %+v", e)

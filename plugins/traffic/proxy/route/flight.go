@@ -19,6 +19,7 @@ type Flight struct {
 	route      *Route
 	pool       *pool
 	tried      []*Endpoint
+	refused    *Endpoint // the last one that has accepted no connection for this request
 	prev, next *Flight
 }
 
@@ -54,7 +55,7 @@ func (f *Flight) Done(o Outcome) {
 		r.finishDraining(e)
 	}
 	r.mu.Unlock()
-	f.forget()
+	f.Reset()
 }
 
 // MarkLongLived records that the flight is a TCP connection or a WebSocket, which may last for any time. After a switch
@@ -122,15 +123,14 @@ func (f *Flight) MarkUnreachable(reason string) (isNew bool) {
 
 // Unreached releases the flight because the endpoint has accepted no connection, or has certainly not received the
 // request. The next Claim chooses another endpoint. With a reason, the endpoint is marked as down. It reports whether
-// that must be logged.
+// that must be logged. An attempt is not counted: the request counts once, in Done or GiveUp.
 func (f *Flight) Unreached(reason string) (isNew bool) {
 	r, e := f.route, f.Endpoint
 	r.mu.Lock()
 	e.unlink(f)
 	if reason != "" {
 		f.tried = append(f.tried, e)
-		e.requests++
-		e.errors++
+		f.refused = e
 		isNew = !e.down && e.recordProblem(reason, time.Now())
 		r.markDown(e)
 	}
@@ -142,8 +142,30 @@ func (f *Flight) Unreached(reason string) (isNew bool) {
 	return isNew
 }
 
+// GiveUp counts a request for which no endpoint has accepted a connection, as one error of the last that it has tried.
+// A request that has tried none is not counted.
+func (f *Flight) GiveUp() {
+	e := f.refused
+	if e == nil {
+		return
+	}
+
+	f.route.mu.Lock()
+	defer f.route.mu.Unlock()
+	f.refused = nil
+	if e.left { // no observation shows its counters
+		f.route.unserved++
+		return
+	}
+	e.requests++
+	e.errors++
+}
+
 // Reset prepares the flight for the next request, after one that was not released by Done.
-func (f *Flight) Reset() { f.forget() }
+func (f *Flight) Reset() {
+	f.forget()
+	f.refused = nil
+}
 
 func (f *Flight) forget() {
 	f.Endpoint, f.pool = nil, nil
