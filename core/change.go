@@ -33,6 +33,9 @@ type Declared struct {
 	// Scale.
 	Patch   *PatchSpec `json:"patch,omitempty"`
 	NoPatch bool       `json:"no_patch,omitempty"`
+	// IgnoreErrors is `max_error_rate = 0`: not even a plainly broken revision is rolled back for its answers. It is no
+	// part of the revision, because stored revisions have the same digest with that line as without it.
+	IgnoreErrors bool `json:"ignore_errors,omitempty"`
 	// StartWithout names the data without which the service may start: see WithoutVolume. It is not stored.
 	StartWithout []string `json:"start_without,omitempty"`
 	// Adopt has, by the name of a managed volume, the original of its first data. It is no part of the revision.

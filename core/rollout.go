@@ -55,6 +55,8 @@ type Rollout struct {
 	Approvals []Approval `json:"approvals,omitempty"`
 	// Verdicts are the results of the analyses that ended steps, oldest first. Since level 6.
 	Verdicts []Verdict `json:"verdicts,omitempty"`
+	// Evidence has the answers of To up to the last change of the rollout; nil: none are counted. Since level 14.
+	Evidence *Evidence `json:"evidence,omitempty"`
 	// Others are the revisions that served beside From when this began, because it superseded a rolling rollout
 	// that was under way. Sorted.
 	Others []int `json:"others,omitempty"`

@@ -81,6 +81,8 @@ type RouteStatus struct {
 	// ErrorRate has, by revision, the share of failed answers since the pool was added. It is reported when it crosses
 	// the revision's MaxErrorRate.
 	ErrorRate map[int]float64 `json:"error_rate,omitempty"`
+	// Answers are those of the latest rollout that has given requests to its new revision. Since level 14.
+	Answers RouteAnswers `json:"answers,omitzero"`
 	// Drift describes other changes in the data plane since Generation was applied; nil: none.
 	Drift *RouteDrift `json:"drift,omitempty"`
 }

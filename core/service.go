@@ -33,6 +33,8 @@ type Service struct {
 	Maintenance bool `json:"maintenance,omitempty"`
 	// Dropped: it was in Set.Drops, and no set has declared it since. Since level 11.
 	Dropped bool `json:"dropped,omitempty"`
+	// IgnoreErrors is that of its latest declaration. Older members ignore it.
+	IgnoreErrors bool `json:"ignore_errors,omitempty"`
 }
 
 // Backoff is the replacement delay after consecutive instance failures of one revision: 1s, 2s, 4s … 5m.
@@ -361,7 +363,8 @@ type RolloutSpec struct {
 	ProgressDeadline Duration     `json:"progress_deadline"`
 	Smoke            []SmokeCheck `json:"smoke,omitempty"` // verified through the preview route
 	// MaxErrorRate, from 0 to 1, is the share of 5xx answers and transport errors of the new revision above which the bake
-	// ends with a rollback. At least 20 answers are needed. 0: no limit.
+	// ends with a rollback. At least 20 answers are needed. 0: only a plainly broken revision is rolled back, unless the
+	// service has IgnoreErrors.
 	MaxErrorRate float64 `json:"max_error_rate,omitempty"`
 	// MaxSurge and MaxUnavailable are only for rolling, and one of them must be greater than 0. MaxSurge is how many
 	// instances may exist above the count, default 25%. MaxUnavailable is how many healthy instances may be missing,

@@ -128,7 +128,7 @@ func (e *Engine) addMembers(
 				WithObject(core.KindEnvironment, environment).
 				WithHint("apply that service before, or together with the environment; or remove it from services")
 		}
-		same := core.Declared{Name: name, Count: svc.Count, KeepCount: true, Spec: rev.Spec}
+		same := core.Declared{Name: name, Count: svc.Count, KeepCount: true, Spec: rev.Spec, IgnoreErrors: svc.IgnoreErrors}
 		sp, err := e.planService(r, &same)
 		if err != nil {
 			return err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/deploy/support"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
 )
@@ -40,6 +41,9 @@ func planServices(_ context.Context, a *attempt) error {
 			if err := pinSecrets(a.r, d); err != nil {
 				return err
 			}
+		}
+		if a.Derived && kindOf(a.Meta) != kindReturn {
+			planning.KeepErrorLimit(a.r, d)
 		}
 		sp, err := a.engine.planService(a.r, d)
 		if err != nil {
@@ -131,7 +135,7 @@ func (e *Engine) planService(r state.Reader, declared *core.Declared) (core.Serv
 	}
 	if sp.Action != core.ActionNone {
 		sp.Warnings = append(sp.Warnings, warnNotHeld(r, &d.Spec)...)
-		sp.Warnings = append(sp.Warnings, warnOfUnseenErrors(&d.Spec)...)
+		sp.Warnings = append(sp.Warnings, support.WarnOfUnseenErrors(&d.Spec)...)
 		sp.Warnings = append(sp.Warnings, warnOfLeftData(r, &d)...)
 		sp.Volumes = planning.DescribeVolumes(r, &d)
 		sp.Certificates = describeMissingCertificates(r, &d.Spec)
@@ -140,7 +144,9 @@ func (e *Engine) planService(r state.Reader, declared *core.Declared) (core.Serv
 		sp.Warnings = append(sp.Warnings, fmt.Sprintf("it was patched and keeps %s instead of %s", p.Source, p.Declared))
 	}
 	sp.Warnings = append(sp.Warnings, warnOfDerived(r, &d)...)
-	if diff := slices.Concat(spec.DiffScale(was, d.Scale), spec.DiffPatch(patchSpec(r, d.Name), d.Patch)); len(diff) > 0 {
+	diff := slices.Concat(
+		spec.DiffScale(was, d.Scale), spec.DiffPatch(patchSpec(r, d.Name), d.Patch), planning.DiffErrorLimit(r, &d))
+	if len(diff) > 0 {
 		sp.Diff = append(sp.Diff, diff...)
 		if sp.Action == core.ActionNone {
 			sp.Action = core.ActionScale

@@ -1,7 +1,6 @@
 package deploy
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -55,36 +54,6 @@ func warnNotHeld(r state.Reader, s *core.Spec) (warnings []string) {
 		}
 	}
 	return warnings
-}
-
-// warnOfUnseenErrors warns of routes whose failed gRPC calls may escape a rollout that is judged by its errors. HAProxy
-// cannot read trailers.
-func warnOfUnseenErrors(s *core.Spec) (warnings []string) {
-	if !isJudgedByErrors(&s.Rollout) {
-		return nil
-	}
-	for i := range s.Routes {
-		var config struct {
-			HTTP2 bool `json:"http2"`
-		}
-		route := &s.Routes[i]
-		if route.Driver != "haproxy" || route.Protocol == core.ProtocolTCP ||
-			json.Unmarshal(route.Config, &config) != nil || !config.HTTP2 {
-			continue
-		}
-		warnings = append(warnings,
-			fmt.Sprintf("the error rate of route %q lacks gRPC calls that fail after the headers of their response, "+
-				"because the traffic driver haproxy cannot read trailers; add a query to the analysis, or use the driver proxy",
-				route.Name))
-	}
-	return warnings
-}
-
-// isJudgedByErrors reports whether failed requests can end a rollout.
-func isJudgedByErrors(r *core.RolloutSpec) bool {
-	compares := func(a *core.AnalysisSpec) bool { return a != nil && a.Errors >= 0 }
-	return r.MaxErrorRate > 0 || compares(r.Analysis) ||
-		slices.ContainsFunc(r.Canary, func(step core.CanaryStep) bool { return compares(step.Analysis) })
 }
 
 // describeMissingCertificates returns a line for each certificate that a service needs and that has not been issued

@@ -77,6 +77,7 @@ func applyService(
 		return nil, err
 	}
 	change.Service.Revisions = max(change.Service.Revisions, sp.To)
+	change.Service.IgnoreErrors = d.IgnoreErrors
 	w.Advance(tx, view, change)
 	if change.Begun == nil {
 		return nil, nil

@@ -117,7 +117,7 @@ func (c *copier) service(name string) error {
 		count = 1
 	}
 	c.set.Services = append(c.set.Services, core.Declared{
-		Name: copied, Count: count, Spec: s, NoScale: true, NoPatch: true,
+		Name: copied, Count: count, Spec: s, NoScale: true, NoPatch: true, IgnoreErrors: svc.IgnoreErrors,
 		StartWithout: []string{core.WithoutAny}, // a copy has data of its own, which it need not keep
 	})
 	return nil

@@ -86,7 +86,7 @@ func recordedProposal(before, after state.Reader, record *core.Record) *proposal
 			p.addRecorded(before, after, &is, is.Revision, core.ActionReturn)
 		case meta.HasVerb(core.VerbInstanceRepave):
 			p.addRecorded(before, after, &is, is.Active, core.ActionScale)
-		case is.Count != was.Count || hasOtherSettings(before, after, name):
+		case is.Count != was.Count || is.IgnoreErrors != was.IgnoreErrors || hasOtherSettings(before, after, name):
 			if p.kind.isScaling() && is.Active != is.Revision {
 				p.addRecorded(before, after, &is, is.Active, core.ActionScale)
 			}

@@ -92,16 +92,6 @@ func (f *fields) integer(name string, fallback int64) int64 {
 	return n
 }
 
-// share reads a number, which may have a fraction.
-func (f *fields) share(name string) float64 {
-	v, _, ok := f.value(name, cty.Number)
-	if !ok {
-		return 0
-	}
-	n, _ := v.AsBigFloat().Float64()
-	return n
-}
-
 // integers reads a list of whole numbers.
 func (f *fields) integers(name string) []int {
 	v, rng, ok := f.value(name, cty.List(cty.Number))

@@ -129,7 +129,7 @@ func (x *exporter) service(d *core.Declared) {
 	x.health()
 	x.ensemble()
 	x.routes()
-	x.optionalBlock("rollout", func() { x.rollout(d.Patch) })
+	x.optionalBlock("rollout", func() { x.rollout(d.Patch, d.IgnoreErrors) })
 	x.placement()
 	x.metrics()
 	x.tasks()

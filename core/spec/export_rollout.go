@@ -6,7 +6,7 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-func (x *exporter) rollout(patch *core.PatchSpec) {
+func (x *exporter) rollout(patch *core.PatchSpec, ignoresErrors bool) {
 	r := &x.spec.Rollout
 	x.text("strategy", string(r.Strategy), string(defaultStrategy(x.spec)))
 	x.duration("bake", r.Bake, defaultBake)
@@ -14,7 +14,7 @@ func (x *exporter) rollout(patch *core.PatchSpec) {
 		x.duration("keep_previous", r.KeepPrevious, defaultKeep)
 	}
 	x.duration("progress_deadline", r.ProgressDeadline, defaultProgress)
-	if r.MaxErrorRate != 0 {
+	if r.MaxErrorRate != 0 || ignoresErrors {
 		x.set("max_error_rate", hclFloat(r.MaxErrorRate))
 	}
 	surge, unavailable := defaultBounds(x.spec)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/hcl/v2"
+	"github.com/zclconf/go-cty/cty"
 
 	"github.com/instarhq/instar/core"
 )
@@ -33,7 +34,7 @@ const (
 	defaultSurge    = core.Bound("25%")
 )
 
-func (s *serviceDecoder) rollout() {
+func (s *serviceDecoder) rollout(d *core.Declared) {
 	block := s.one("rollout")
 	r := &s.spec.Rollout
 	if block == nil {
@@ -53,7 +54,10 @@ func (s *serviceDecoder) rollout() {
 	}
 	r.KeepPrevious = f.duration("keep_previous", keep, true)
 	r.ProgressDeadline = f.duration("progress_deadline", defaultProgress, false)
-	r.MaxErrorRate = f.share("max_error_rate")
+	if limit, _, isDeclared := f.value("max_error_rate", cty.Number); isDeclared {
+		r.MaxErrorRate, _ = limit.AsBigFloat().Float64()
+		d.IgnoreErrors = r.MaxErrorRate == 0
+	}
 	r.Hold = f.duration("hold", 0, false)
 	r.StartDeadline = f.duration("start_deadline", 0, false)
 	r.Sticky = f.duration("sticky", 0, false)

@@ -83,7 +83,7 @@ func (e *evaluation) service(block *hcl.Block) {
 	s.health()
 	s.ensemble()
 	s.routes()
-	s.rollout()
+	s.rollout(&d)
 	s.placement()
 	s.metrics()
 	s.tasks()

@@ -22,7 +22,7 @@ func SettingsOf(r Reader, service string) (scale *core.ScaleSpec, patch *core.Pa
 func DesiredService(r Reader, service string) (core.Declared, bool) {
 	svc, _ := Services.Get(r, service)
 	revision, exists := Revisions.Get(r, core.RevisionID(service, svc.Revision))
-	d := core.Declared{Name: service, Count: svc.Count, Spec: revision.Spec}
+	d := core.Declared{Name: service, Count: svc.Count, Spec: revision.Spec, IgnoreErrors: svc.IgnoreErrors}
 	d.Scale, d.Patch = SettingsOf(r, service)
 	if p, _ := Patchings.Get(r, service); p.Patched != nil && p.Patched.Source == d.Spec.Artifact.Source {
 		d.Spec.Artifact.Source = p.Patched.Declared
@@ -33,7 +33,7 @@ func DesiredService(r Reader, service string) (core.Declared, bool) {
 // ServiceResult returns the Result of a source's declaration of a service. It leaves out the count, and what changes
 // without a declaration: the content of the artifact, the values of secrets, and the revisions that the service calls.
 func ServiceResult(d *core.Declared) core.Digest {
-	bare := core.Declared{Spec: d.Spec.WithoutPins(), Scale: d.Scale, Patch: d.Patch}
+	bare := core.Declared{Spec: d.Spec.WithoutPins(), Scale: d.Scale, Patch: d.Patch, IgnoreErrors: d.IgnoreErrors}
 	bare.Spec.Artifact = bare.Spec.Artifact.Origin()
 	bare.Spec.Artifact.Digest, bare.Spec.Secrets = "", nil
 	for _, pin := range d.Spec.Secrets {

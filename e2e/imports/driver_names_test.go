@@ -46,7 +46,7 @@ var namedDrivers = map[string]map[string]int{
 		"node/hostcheck/targets.go": 9, "observe/hosts/machine.go": 1,
 	},
 	"the wording of a warning about one backend": {
-		"deploy/change_warnings.go": 1, "deploy/secrets_users.go": 1, "policy/signatures.go": 1,
+		"deploy/support/unseen_errors.go": 1, "deploy/secrets_users.go": 1, "policy/signatures.go": 1,
 	},
 	"the word names a port, a part or a directory": {
 		"daemon/check.go": 1, "daemon/parts.go": 1, "daemon/sandboxed/engine.go": 1,

@@ -14,6 +14,7 @@ func main() {
 	listen := flag.String("listen", "", "the address to listen on")
 	http1 := flag.Bool("http1", true, "serve HTTP/1 besides cleartext HTTP/2")
 	status := flag.String("grpc-status", "0", "the status of gRPC calls")
+	httpStatus := flag.Int("status", http.StatusOK, "the status of other requests, except those for /healthz")
 	flag.Parse()
 	server := &http.Server{Addr: *listen, Protocols: new(http.Protocols), ReadHeaderTimeout: time.Minute}
 	server.Protocols.SetHTTP1(*http1)
@@ -23,6 +24,9 @@ func main() {
 			w.Header().Set("Content-Type", "application/grpc")
 			w.Header().Set("Grpc-Status", *status)
 			return
+		}
+		if r.URL.Path != "/healthz" {
+			w.WriteHeader(*httpStatus)
 		}
 		fmt.Fprintf(w, "client %s", r.Header.Get("X-Real-Ip"))
 	})

@@ -24,9 +24,11 @@ func (c *Client) PlanFor(ctx context.Context, reason string, set core.Set) (core
 	if err != nil {
 		return out, err
 	}
-	err = c.do(ctx, call{method: http.MethodPost, path: "/v1/plan", body: map[string]any{"set": set}, reason: reason},
-		&out)
-	return out, err
+	return sendSet(set, func(set core.Set) (core.Plan, error) {
+		body := map[string]any{"set": set}
+		err := c.do(ctx, call{method: http.MethodPost, path: "/v1/plan", body: body, reason: reason}, &out)
+		return out, err
+	})
 }
 
 // Apply declares services. expect maps services to the Seq that a plan was made against; nil: no check.
@@ -35,11 +37,13 @@ func (c *Client) Apply(ctx context.Context, w Write, set core.Set, expect map[st
 	if err != nil {
 		return core.Applied{}, err
 	}
-	body := map[string]any{"set": set}
-	if expect != nil {
-		body["expect"] = expect
-	}
-	return c.write(ctx, http.MethodPost, "/v1/apply", w, body)
+	return sendSet(set, func(set core.Set) (core.Applied, error) {
+		body := map[string]any{"set": set}
+		if expect != nil {
+			body["expect"] = expect
+		}
+		return c.write(ctx, http.MethodPost, "/v1/apply", w, body)
+	})
 }
 
 // keepCounts fills in the counts that a set does not declare with those that the services have. It leaves out services

@@ -52,6 +52,7 @@ func Begin(v View, start Start, now time.Time) (Change, error) {
 		if err != nil {
 			return Change{}, err
 		}
+		closeEvidence(&v, ended)
 		c.Ended = ended
 		if r.Phase < core.RolloutSwitching && r.From != 0 {
 			fromCount = r.FromCount

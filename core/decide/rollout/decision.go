@@ -106,6 +106,8 @@ func (p *planner) setVerb() {
 		if d.Reason == "" {
 			d.Verb = core.VerbRolloutContinue
 		}
+	case d.Rollout != nil && isAlarm(d.Rollout.Evidence) && !isAlarm(p.v.Rollout.Evidence):
+		d.Verb, d.Reason = core.VerbRolloutJudge, d.Rollout.Evidence.Warning
 	case d.RollCall:
 		d.Verb, d.Reason = core.VerbInstanceRollCall, p.service.Name+" is about to stop"
 	case len(d.Routes) > 0:

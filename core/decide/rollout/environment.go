@@ -233,6 +233,8 @@ func settle(v View, reason string, now time.Time) Change {
 	c := Change{Service: v.Service}
 	r := *v.Rollout
 	keepWarm(&v, &c.Service, v.Rollout, now)
+	v.addLink()
+	closeEvidence(&v, &r)
 	enterPhase(&r, core.RolloutSuperseded, reason, now)
 	c.Ended = &r
 	return c

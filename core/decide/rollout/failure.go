@@ -226,11 +226,12 @@ func (p *planner) permanentFailure(r *core.Rollout) *core.Failure {
 }
 
 // errorRateFailure returns a failure if a target reports more errors of To than max_error_rate allows. Reports of older
-// generations do not count.
+// generations do not count. Without that limit, only a plainly broken revision fails.
 func (p *planner) errorRateFailure(r *core.Rollout) *core.Failure {
 	limit := p.v.spec(r.To).Rollout.MaxErrorRate
 	if limit <= 0 {
-		return nil
+		_, failure := p.judgeAnswers(r)
+		return failure
 	}
 	for i := range p.v.Routes {
 		route := &p.v.Routes[i]

@@ -34,6 +34,7 @@ func Plan(v View, now time.Time) Decision {
 	p.watchHeldAddresses()
 	p.reportHeldRequests()
 	p.finishDelete()
+	p.keepEvidence()
 	return p.decide()
 }
 

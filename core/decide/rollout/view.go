@@ -28,6 +28,7 @@ type View struct {
 	Schedules Schedules          // of Scaling; nil: none
 	Runs      []core.TaskRun     // runs of the service's tasks, sorted by id
 	Data      Data
+	Counting  Counting
 	// Link is the link to the service, with its callers; nil: no other service calls it.
 	Link *core.Link
 	// PreviewHost is the host name at which the environment shows new revisions; empty: none.
@@ -87,6 +88,8 @@ type Target struct {
 	GiveUp  string
 	GivenUp bool // nothing waits for it
 	Shared  bool // of cluster scope
+	// CountsNothing: its data plane does not count requests.
+	CountsNothing bool
 }
 
 // Node is the state of a node. The zero Node is ready.

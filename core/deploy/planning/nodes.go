@@ -82,6 +82,7 @@ func readTrafficTargets(r state.Reader) []rollout.Target {
 			}
 
 			target := rollout.Target{Node: name, Driver: t.Driver, Name: t.Name, Healthy: t.Healthy, Reason: t.Reason}
+			target.CountsNothing = t.Unsupported.Counts != ""
 			switch {
 			case status.State == core.NodeUnreachable || status.State == core.NodeDown:
 				target.Healthy, target.Reason = false, "the node is "+status.Text()
@@ -104,6 +105,9 @@ func readTrafficTargets(r state.Reader) []rollout.Target {
 			Node: lease.Node, Driver: lease.Driver, Name: lease.Target, Healthy: why == "", Reason: why, Shared: true,
 			GivenUp: why != "" && lease.GivenUp,
 		}
+		holder, _ := state.Nodes.Get(r, lease.Node)
+		held, _ := targets.Find(holder.Targets, id)
+		target.CountsNothing = held.Unsupported.Counts != ""
 		if why != "" && !lease.GivenUp {
 			target.GiveUp = targets.GiveUpCommand(id, "")
 		}

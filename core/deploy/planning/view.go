@@ -69,7 +69,7 @@ func ViewWith(
 		v.Runs = append(v.Runs, run)
 	}
 	v.Data, v.Turn = readData(r, &v), readTurn(r, &v)
-	v.Shutdown = readShutdown(r, &v)
+	v.Shutdown, v.Counting = readShutdown(r, &v), readCounting(r, &v)
 	v.Targets, v.Nodes, v.Shared = trafficTargets(r), nodesOf(r), state.SharedTargets(r)
 	readEnsemble(r, &v)
 	keepDrainedNodeOpen(r, &v)

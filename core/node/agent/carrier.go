@@ -10,6 +10,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/node/agent/report"
+	"github.com/instarhq/instar/core/node/agent/tally"
 	"github.com/instarhq/instar/core/platform/cause"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
@@ -57,6 +58,7 @@ type carrier struct {
 	retry    retry.Backoff
 	drain    retry.Backoff
 	holding  holding
+	tally    *tally.Tally
 	ignored  map[string]sdk.EndpointObservation // by instance: the counts at the end of a rollout's suspension
 	held     bool                               // counted in Agent.heldRoutes
 	outdated bool                               // the renewed certificate is not available yet
@@ -77,7 +79,7 @@ func newCarrier(ctx context.Context, a *Agent, key carrierKey, service, planeID 
 	c.status, _ = state.RouteStatuses.Get(a.view(), c.id)
 	c.status.Format, c.status.Route, c.status.Node = core.Format, key.route, a.cfg.Node
 	c.status.Driver, c.status.Target = key.target.driver, key.target.name
-	c.reported = c.status
+	c.reported, c.tally = c.status, tally.New(c.status.Answers)
 	c.verify.Store(true)
 	return c
 }
@@ -245,6 +247,7 @@ func (c *carrier) succeed(view *state.View, route *core.Route, seen *sdk.Observa
 	watched := watchedRates(view, route)
 	counted := c.withoutSuspended(view, seen)
 	c.status.ErrorRate = rates(c.status.ErrorRate, watched, route, counted)
+	poll = sooner(poll, c.countAnswers(view, route, seen))
 	c.report()
 	if c.confirmed.Swap(route.Generation) != route.Generation {
 		c.agent.syncSmoke(c.parent, c.service)

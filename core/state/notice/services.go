@@ -104,6 +104,7 @@ func (w *writer) describeRollout() {
 		}
 		w.add(core.TopicRollout, notable, about, "rollout %s was %s by %s%s", now.ID(), verb, a.By, withReason(a.Reason))
 	}
+	w.describeEvidence(&now, before)
 	if before == nil && now.Phase == core.RolloutProvisioning ||
 		before != nil && before.Phase == now.Phase && before.Current().Weight == now.Current().Weight {
 		return

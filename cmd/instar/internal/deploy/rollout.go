@@ -119,6 +119,12 @@ func (u commands) rolloutShow(c *cli.Context, api *client.Client, id string) err
 				u.Say("    | %s\n", table.Clean(line))
 			}
 		}
+		if e := v.Rollout.Evidence; e != nil && (v.Rollout.Phase.Done() || e.Warning != "") {
+			u.Tell("    revision %d %s\n", v.Rollout.To, e.Text())
+			if e.Warning != "" {
+				u.Tell("    %s %s\n", u.Style.Warn("!"), table.Clean(e.Warning))
+			}
+		}
 		for i := range v.Rollout.Verdicts {
 			verdict := &v.Rollout.Verdicts[i]
 			u.Say("    analysis %s: %s: %s\n",

@@ -180,8 +180,8 @@ func (w *waiter) outcome(ctx context.Context) error {
 			w.explain(r, result)
 		case !isWell:
 			w.SayWarnings([]string{result})
-		case !w.quiet:
-			w.SayDone("%s\n", result)
+		default:
+			w.sayServing(r, result)
 		}
 	}
 	if failed > 0 {

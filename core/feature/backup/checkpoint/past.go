@@ -105,6 +105,7 @@ func (c *Commands) declaredAt(
 		return core.Declared{}, err
 	}
 	declared := core.Declared{Name: service.Name, Count: service.Count, Spec: revision.Spec}
+	declared.IgnoreErrors = service.IgnoreErrors
 	switch scaling, err := valueAt[core.Scaling](ctx, c.History, core.KindScaling, service.Name, seq); {
 	case core.IsNotFound(err):
 		declared.NoScale = true

@@ -61,10 +61,16 @@ function summary(rollout, progress) {
   const output = (logs) => logs?.length > 0 && h('pre', logs.join('\n'));
   if (hasFailed(rollout)) return callout('bad', failureSentence(rollout), output(rollout.failure?.logs));
   if (rollout.phase === 'superseded') return callout('info', failureSentence(rollout));
-  if (isGood(rollout)) return callout('good', `Revision ${rollout.to} has taken over.`);
+  if (rollout.evidence?.warning && isGood(rollout)) return callout('warn', `Revision ${rollout.to} has taken over.`, h('p', rollout.evidence.warning));
+  if (isGood(rollout)) return callout('good', `Revision ${rollout.to} has taken over.`, answers(rollout.evidence?.new));
   if (undecided) return callout('warn', `Waits for ${undecided}`);
   return callout('info', waitingSentence(progress) ?? 'The next step begins.',
     troubles.slice(0, 3).map(({ instance, node, message, logs }) => [h('p', `${instance} on ${node}: ${message}`), output(logs)]));
+}
+
+/** @param {{requests: number, errors: number} | undefined} counted the answers of the new revision */
+function answers(counted) {
+  return counted && counted.requests > 0 && h('p', `It answered ${count(counted.requests, 'request')}, and ${counted.errors || 'none'} failed.`);
 }
 
 /** Returns what a step is declared to wait for. */

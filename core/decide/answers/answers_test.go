@@ -1,0 +1,48 @@
+package answers_test
+
+import (
+	"testing"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/answers"
+)
+
+func failed(errors, of uint64) core.Answers { return core.Answers{Requests: of, Errors: errors} }
+
+func TestJudge(t *testing.T) {
+	type both = core.ComparedAnswers
+	bake := func(fresh, latestOld core.Answers) answers.Sum {
+		return answers.Sum{Total: both{New: fresh}, InStep: both{New: fresh}, LatestOld: latestOld}
+	}
+	healthy := failed(0, 500)
+
+	for name, c := range map[string]struct {
+		sum  answers.Sum
+		want core.EvidenceConcern
+	}{
+		"no traffic":                 {answers.Sum{}, ""},
+		"half of 20":                 {bake(failed(10, 20), healthy), core.ConcernBroken},
+		"less than half":             {bake(failed(10, 21), healthy), core.ConcernMoreErrors},
+		"all of 19":                  {bake(failed(19, 19), healthy), core.ConcernMoreErrors},
+		"the old one had no clients": {bake(failed(20, 20), failed(0, 0)), core.ConcernBroken},
+		"the old one fails, too":     {bake(failed(20, 20), failed(3, 3)), core.ConcernBothFail},
+		"both fail about half":       {bake(failed(11, 20), failed(9, 20)), core.ConcernBothFail},
+		"the old one fails a third":  {bake(failed(40, 40), failed(20, 60)), core.ConcernBroken},
+		"a clear rise":               {bake(failed(30, 600), healthy), core.ConcernMoreErrors},
+		"a tiny rise":                {bake(failed(500, 1e6), failed(0, 1e6)), ""},
+		"as many errors as before":   {bake(failed(33, 600), failed(24, 500)), ""},
+		"few requests in each step": {
+			answers.Sum{Total: both{New: failed(24, 24)}, InStep: both{New: failed(8, 8)}}, core.ConcernBroken,
+		},
+		"breaks in a later step": {
+			answers.Sum{Total: both{New: failed(30, 9000)}, InStep: both{New: failed(30, 40)}}, core.ConcernBroken,
+		},
+		"an outage has hit both revisions, and has ended": {
+			answers.Sum{Total: both{New: failed(20, 30), Old: failed(400, 600)}, LatestOld: healthy}, core.ConcernBothFail,
+		},
+	} {
+		if got, compared := c.sum.Judge(); got != c.want {
+			t.Errorf("%s: %q by %+v, want %q", name, got, compared, c.want)
+		}
+	}
+}
