@@ -196,11 +196,10 @@ func (d *Driver) observeRoute(
 	}
 	o.Listening, o.Generation = p.isListening(ctx, route.Spec.Listen), generationOf(entries)
 
-	unserved, err := p.ask(ctx, "show table "+layout.UnservedTable+" key "+route.Name)
+	o.Unserved, err = p.countUnserved(ctx, route)
 	if err != nil {
 		return err
 	}
-	o.Unserved = socket.NamedCounts(unserved[0])[route.Name]
 
 	weights := layout.Weights(route, entries)
 	for _, pool := range route.Spec.Pools {

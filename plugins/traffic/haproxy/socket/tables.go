@@ -18,6 +18,7 @@ type Server struct {
 	Sessions      int    // under way
 	Total         uint64 // begun, without the attempts that were repeated
 	Errors        uint64 // 5xx answers, and connections or answers that failed
+	Unconnected   uint64 // the requests among Errors for which all attempts to connect have failed
 }
 
 // Up reports whether the server gets requests, or would get them if it did not drain.
@@ -65,7 +66,7 @@ func Servers(text string) ([]Server, error) {
 		s := Server{
 			Backend: cell(proxyName), Name: cell(serverName), Address: cell(address),
 			Status: cell(status), Check: strings.TrimPrefix(cell(checkStatus), "* "),
-			Sessions: int(number(current)), Total: number(total) - repeated,
+			Sessions: int(number(current)), Total: number(total) - repeated, Unconnected: number(connectErrors),
 			// HAProxy's own 502, 503 and 504 are not among the answers of a server.
 			Errors: number(answers5xx) + number(connectErrors) + number(answerErrors),
 		}
