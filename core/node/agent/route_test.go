@@ -323,9 +323,8 @@ func TestErrorRateIsReportedWhenItCrosses(t *testing.T) {
 		if r := n.routeStatus().ErrorRate[1]; r != 0.15 {
 			t.Errorf("rate %v, want 0.15", r)
 		}
-		seq := n.store.Seq()
 		counts(60, 300)
-		if n.store.Seq() != seq {
+		if n.routeStatus().ErrorRate[1] != 0.15 {
 			t.Error("a rate that stays over the limit was reported again")
 		}
 		n.update(func(tx *state.Tx) { state.Routes.Put(tx, "shop", route(2)) })

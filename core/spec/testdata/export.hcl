@@ -417,6 +417,7 @@ service "worker" {
 
   rollout {
     strategy        = "rolling"
+    max_error_rate  = 0
     max_surge       = "1"
     max_unavailable = "10%"
   }
