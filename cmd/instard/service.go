@@ -16,6 +16,7 @@ import (
 	"github.com/instarhq/instar/core/cluster"
 	"github.com/instarhq/instar/core/daemon"
 	"github.com/instarhq/instar/core/daemon/nodeconfig"
+	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/systemd"
 )
 
@@ -80,14 +81,15 @@ func (s *service) checkConfiguration(err error) {
 	}
 }
 
-// checkEnd ends the restarts if the node has left its cluster, now or earlier, or if the block of a target is wrong.
+// checkEnd ends the restarts if the node has left its cluster, now or earlier, if it is a clone, or if the
+// block of a target is wrong.
 func (s *service) checkEnd(err error, dataDir string) {
 	var diagnostics *nodeconfig.Error
 	record, _ := cluster.LoadRecord(dataDir) // if it cannot be read, err says so
 	switch {
 	case errors.Is(err, daemon.ErrLeft), record != nil && record.Phase == cluster.PhaseLeft:
 		s.status = exitLeft
-	case errors.As(err, &diagnostics):
+	case errors.As(err, &diagnostics), errors.Is(err, datadir.ErrClone):
 		s.status = exitConfiguration
 	}
 }

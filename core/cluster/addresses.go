@@ -12,6 +12,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 // A member whose address has changed reports it to the leader, which writes it into the store.
@@ -27,6 +28,8 @@ type addressRequest struct {
 // locationAnswer has the new addresses of other members that a member has discovered.
 type locationAnswer struct {
 	Discovered map[string]string `json:"found"`
+	// Stored has the addresses in its store, which may be newer or older than those of the caller.
+	Stored map[string]string `json:"stored,omitempty"`
 }
 
 // checkAddress refuses an address at which other machines cannot reach a node.
@@ -42,18 +45,61 @@ func checkAddress(address string) error {
 	return nil
 }
 
-// CheckCopy returns an error if this node has a new address while a node of its name still runs at the old one. Then
-// this machine is a copy, which would take the place of the original in the cluster and run its instances a second
-// time.
-func (c *Cluster) CheckCopy(ctx context.Context) error {
+// FindOriginal returns the old address of this node if a node of its name still runs there; empty: none does. Then this
+// machine is a clone, which would take the place of the original in the cluster and run its instances a second time.
+func (c *Cluster) FindOriginal(ctx context.Context) string {
 	m, ok := state.Members.Get(c.cfg.State.View(), c.cfg.Node)
 	if !ok || m.State == core.MemberRemoved || m.Address == c.cfg.Address || !c.runsElsewhere(ctx, m.Address) {
-		return nil
+		return ""
 	}
-	return core.Errorf(core.CodeConflict, "node %q is already running at %s: this data directory is a copy of its own",
-		c.cfg.Node, m.Address).
-		WithHint("to add this machine, give it another name and an empty data directory, and join; to move the node " +
-			"here, first stop instard there")
+	return m.Address
+}
+
+// AwaitSuccessor returns the address of a running clone that has become the member while this machine was off. The
+// store of this machine cannot tell, because the leader sends its records to the clone.
+func (c *Cluster) AwaitSuccessor(ctx context.Context) (string, error) {
+	for retry.Pause(ctx, retryEvery) == nil {
+		address := c.findOtherAddress(ctx)
+		if address == "" {
+			continue
+		}
+		if c.runsElsewhere(ctx, address) {
+			return address, nil
+		}
+
+		// The clone is off, so the node moves back.
+		if err := c.callOtherLeader(ctx, addressPath, addressRequest{Address: c.cfg.Address}, nil); err != nil {
+			c.log.Debug("the cluster has another address of this node", "address", address, "error", err)
+		}
+	}
+	return "", ctx.Err()
+}
+
+// findOtherAddress returns where the leader looks for this node, if no leader calls here; empty: here, or unknown.
+func (c *Cluster) findOtherAddress(ctx context.Context) string {
+	if c.cfg.Raft.Leader() != "" {
+		return ""
+	}
+
+	var stored addressRequest
+	if c.callOtherLeader(ctx, storedPath, struct{}{}, &stored) != nil || stored.Address == c.cfg.Address {
+		return ""
+	}
+	return stored.Address
+}
+
+// hasSuccessor makes one quick attempt at what AwaitSuccessor does.
+func (c *Cluster) hasSuccessor(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	address := c.findOtherAddress(ctx)
+	return address != "" && c.runsElsewhere(ctx, address)
+}
+
+// tellAddress returns the stored address of the member that asks.
+func (c *Cluster) tellAddress(_ context.Context, peer mesh.Peer, _ struct{}) (addressRequest, error) {
+	m, err := state.Members.Find(c.cfg.State.View(), peer.Node)
+	return addressRequest{Address: m.Address}, err
 }
 
 // runsElsewhere reports whether another process answers as this node at an address.
@@ -144,7 +190,7 @@ func (c *Cluster) discoverMembers(ctx context.Context) {
 	tick := time.NewTicker(retryEvery)
 	defer tick.Stop()
 	for {
-		if c.needsDiscovery() {
+		if c.needsDiscovery() && !c.hasSuccessor(ctx) { // else the members would turn away from the successor
 			c.tryAddresses(ctx)
 		}
 		select {
@@ -201,6 +247,25 @@ func (c *Cluster) exchangeLocation(ctx context.Context, address string) {
 			c.cfg.Registry.setDiscovered(other, at)
 		}
 	}
+	c.tryStored(ctx, answer.Stored)
+}
+
+// tryStored takes those addresses from another member's store at which the right member answers.
+func (c *Cluster) tryStored(ctx context.Context, stored map[string]string) {
+	var group sync.WaitGroup
+	defer group.Wait()
+	for node, address := range stored {
+		known, isMember := c.cfg.Registry.Resolve(node)
+		if !isMember || known == address || node == c.cfg.Node {
+			continue
+		}
+
+		group.Go(func() {
+			if c.checkAnswers(ctx, node, address) == nil && c.cfg.Registry.setDiscovered(node, address) {
+				c.log.Info("a member was found at another address", "node", node, "address", address)
+			}
+		})
+	}
 }
 
 // receiveLocation takes the address of a member from exchangeLocation.
@@ -221,5 +286,5 @@ func (c *Cluster) receiveLocation(w http.ResponseWriter, r *http.Request) {
 	if c.cfg.Registry.setDiscovered(peer.Node, request.Address) {
 		c.log.Info("a member reports another address", "node", peer.Node, "address", request.Address)
 	}
-	c.respond(w, locationAnswer{Discovered: c.cfg.Registry.Discovered()}, nil)
+	c.respond(w, locationAnswer{Discovered: c.cfg.Registry.Discovered(), Stored: c.cfg.Registry.Addresses()}, nil)
 }

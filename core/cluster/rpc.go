@@ -20,6 +20,7 @@ import (
 const (
 	renewPath     = "/cluster/renew"
 	addressPath   = "/cluster/address"
+	storedPath    = "/cluster/address/stored"
 	locationPath  = "/cluster/here"
 	leavePath     = "/cluster/leave"
 	drainPath     = "/cluster/drain"
@@ -38,6 +39,7 @@ func (c *Cluster) registerHandlers() {
 		}))
 	c.cfg.Mesh.HandleFunc("POST "+renewPath, onLeader(c, c.signRenewal))
 	c.cfg.Mesh.HandleFunc("POST "+addressPath, onLeader(c, c.storeAddress))
+	c.cfg.Mesh.HandleFunc("POST "+storedPath, onLeader(c, c.tellAddress))
 	c.cfg.Mesh.HandleFunc("POST "+drainPath, onLeader(c, c.drainPeer))
 	c.cfg.Mesh.HandleFunc("POST "+leavePath, onLeader(c, c.removePeer))
 	c.cfg.Mesh.HandleFunc("POST "+locationPath, c.receiveLocation)

@@ -1,6 +1,7 @@
 package daemon_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/cluster"
 	"github.com/instarhq/instar/core/daemon"
+	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/platform/identity/ca"
 	"github.com/instarhq/instar/core/platform/identity/credentials"
@@ -59,6 +61,7 @@ func TestReplacementAtTheSameAddress(t *testing.T) {
 }
 
 func TestCopyOfARunningNodeDoesNotStart(t *testing.T) {
+	soak.Again(t)
 	t.Parallel()
 	original := found(t, 1, 1)[1]
 	original.stop()
@@ -91,9 +94,64 @@ func TestCopyOfARunningNodeDoesNotStart(t *testing.T) {
 	}
 	_ = d.Close() // the error of the start is checked
 
-	original.stop() // now the node moves
+	original.stop()
+	d, err = daemon.New(clone.config())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := d.Start(t.Context()); !errors.Is(err, datadir.ErrClone) {
+		t.Fatalf("the start of the copy while the original reboots: %v", errors.Join(err, d.Close()))
+	}
+
+	clone.allowClone() // now the node moves
 	clone.run()
 	clone.ready()
+	if testing.Short() {
+		return
+	}
+
+	// The store of the original has missed that.
+	original.run()
+	if err := original.end(); !errors.Is(err, datadir.ErrClone) {
+		t.Fatalf("the original beside its successor: %v", err)
+	}
+	clone.stop()
+	original.allowClone()
+	original.run()
+	original.ready()
+}
+
+func (m *member) allowClone() {
+	m.Helper()
+	if err := os.Remove(filepath.Join(m.path, "refused-clone")); err != nil {
+		m.Fatal(err)
+	}
+}
+
+// All addresses change. The last member knows only a follower, whose store has the leader's new address by then.
+func TestLastMemberMovesAndKnowsAFollower(t *testing.T) {
+	soak.Slow(t)
+	t.Parallel()
+	all := found(t, 3, 0)
+	for _, m := range all {
+		m.stop()
+		m.address = "127.0.0.3:0"
+	}
+	all[0].run()
+	all[1].change = func(c *daemon.Config) { c.Membership.Peers = []string{all[0].address} }
+	all[1].run()
+	for _, m := range all[:2] {
+		m.await("the store has both addresses", func() bool {
+			record, err := cluster.LoadRecord(m.path)
+			return err == nil && record.Peers["n1"] == all[0].address && record.Peers["n2"] == all[1].address
+		})
+	}
+
+	_, followers := leader(all[:2])
+	all[2].change = func(c *daemon.Config) { c.Membership.Peers = []string{followers[0].address} }
+	all[2].run()
+	all[2].ready()
+	all[2].write()
 }
 
 // expireCertificate gives a stopped voter a certificate that has expired.

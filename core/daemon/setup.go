@@ -237,8 +237,8 @@ func (d *Daemon) startCluster(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := m.cluster.CheckCopy(ctx); err != nil {
-		return err
+	if address := m.cluster.FindOriginal(ctx); address != "" {
+		return d.dir.RefuseClone(d.cfg.Node, address)
 	}
 	if m.record != nil && m.record.Phase == cluster.PhaseFounding {
 		ctx := identity.WithPrincipal(ctx, "local")
@@ -249,6 +249,13 @@ func (d *Daemon) startCluster(ctx context.Context) (err error) {
 		}
 	}
 	d.background("membership", m.cluster.Run)
+	d.background("address", func(ctx context.Context) error {
+		address, err := m.cluster.AwaitSuccessor(ctx)
+		if err != nil {
+			return err
+		}
+		return d.dir.RefuseClone(d.cfg.Node, address)
+	})
 	d.background("departure", func(ctx context.Context) error {
 		select {
 		case <-m.cluster.Left():

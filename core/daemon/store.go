@@ -13,10 +13,17 @@ import (
 
 func (d *Daemon) openDir(context.Context) (err error) {
 	d.dir, err = datadir.Open(d.cfg.DataDir, true)
-	if err == nil && d.dir.HasStore() && d.dir.IsRenamed(d.cfg.Cluster) {
+	if err != nil {
+		return err
+	}
+	if err := d.dir.CheckNoClone(d.cfg.Node); err != nil {
+		return errors.Join(err, d.dir.Close())
+	}
+
+	if d.dir.HasStore() && d.dir.IsRenamed(d.cfg.Cluster) {
 		d.cfg.Cluster = ""
 	}
-	return err
+	return nil
 }
 
 func (d *Daemon) openStore(ctx context.Context) (err error) {
