@@ -31,6 +31,8 @@ type DataPlace struct {
 	Trouble  string    `json:"trouble,omitempty"`  // why the service cannot get this data now
 	// Command gives the service this data. It is empty with Trouble, and for a volume and its current copies.
 	Command string `json:"command,omitempty"`
+	// Reverted: the data had gone back in time, so it lacks writes from before Taken.
+	Reverted bool `json:"reverted,omitempty"`
 }
 
 // MayBeNewer reports whether the place may have writes from after a moment. An unknown age counts as newer (I16).
@@ -77,6 +79,9 @@ func (p *DataPlace) Text() string {
 	when := "of " + p.Taken.UTC().Format("2006-01-02 15:04:05 MST")
 	if p.Taken.IsZero() {
 		when = "of unknown age"
+	}
+	if p.Reverted {
+		when = "reverted to an earlier state"
 	}
 
 	switch p.Kind {

@@ -123,6 +123,7 @@ const (
 // The problems of data.
 const (
 	ProblemVolumeLost       ProblemCode = "volume_lost"
+	ProblemVolumeReverted   ProblemCode = "volume_reverted"
 	ProblemVolumeSource     ProblemCode = "volume_source"
 	ProblemVolumeSnapshot   ProblemCode = "volume_snapshot"
 	ProblemDataSetAside     ProblemCode = "data_set_aside"

@@ -205,6 +205,7 @@ const (
 
 // Volumes.
 const (
+	VerbVolumeAccept         Verb = "volume.accept"
 	VerbVolumeCopies         Verb = "volume.copies"
 	VerbVolumeFailed         Verb = "volume.failed"
 	VerbVolumeFailedOver     Verb = "volume.failover.done"
@@ -221,6 +222,7 @@ const (
 	VerbVolumeRestore        Verb = "volume.restore"
 	VerbVolumeRestored       Verb = "volume.restored"
 	VerbVolumeRestoring      Verb = "volume.restoring"
+	VerbVolumeReverted       Verb = "volume.reverted"
 	VerbVolumeSave           Verb = "volume.save"
 	VerbVolumeSaved          Verb = "volume.saved"
 	VerbVolumeSend           Verb = "volume.send"

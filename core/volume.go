@@ -114,6 +114,10 @@ type Volume struct {
 	Differed *VolumeComparison `json:"differed,omitempty"`
 	// Lost is set from an automatic failover until an operator accepts its loss. Since level 12.
 	Lost *VolumeLosses `json:"lost,omitempty"`
+	// Reverted is set while the volume is older than a copy. Accepted counts how often an operator has chosen the volume
+	// then. Since level 14.
+	Reverted *VolumeRevert `json:"reverted,omitempty"`
+	Accepted int           `json:"accepted,omitempty"`
 }
 
 // VolumeHistory has the earlier names of a volume, the oldest first. The data is under one of them until its node has
@@ -221,6 +225,10 @@ type VolumeSnapshot struct {
 	Behind bool `json:"behind,omitempty"`
 	// Renamed: it is no copy. Its restore renames the volumes into it, and its state follows that. Since level 13.
 	Renamed bool `json:"renamed,omitempty"`
+	// Newer: it was a copy with newer data than its volume, and no operator has chosen between them. Since level 14.
+	Newer bool `json:"newer,omitempty"`
+	// Reverted: it was a volume that had gone back in time, so it lacks writes from before Taken. Since level 14.
+	Reverted bool `json:"reverted,omitempty"`
 }
 
 // VolumeCopy is one volume in a snapshot.
@@ -341,6 +349,10 @@ type VolumeStatus struct {
 	// CannotRename and UsesUp are for a restore that Renames, and is ready. Since level 13.
 	CannotRename bool `json:"cannot_rename,omitempty"`
 	UsesUp       bool `json:"uses_up,omitempty"`
+	// Newer is that of the VolumeSnapshot that was Found. Since level 14.
+	Newer bool `json:"newer,omitempty"`
+	// Differing is the size of the files that comparisons have set aside, in bytes. Since level 14.
+	Differing int64 `json:"differing,omitempty"`
 }
 
 // VolumeStatusID is the id of a VolumeStatus: "n1/redis/r12".

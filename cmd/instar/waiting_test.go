@@ -15,7 +15,7 @@ import (
 var doneAtOnce = []string{
 	"advisories import", "advisories remove", "checkpoint create", "cluster leave", "patch cancel", "plan",
 	"policy apply", "policy delete", "policy eval", "policy except", "policy revoke", "rollout pause", "run",
-	"exec", "port-forward", "volume accept-loss",
+	"exec", "port-forward", "volume accept", "volume accept-loss",
 	"sbom import", "scale pause", "scale resume", "secret recovery-key", "secret remove", "secret rotate-key",
 	"source delete", "source pause", "task pause", "task resume", "token create", "token revoke", "volume remove",
 	"volume rename", "volume snapshot remove", "vulnerabilities accept", "vulnerabilities deadlines",

@@ -80,7 +80,8 @@ func copyPlaces(r Reader, service string, measured []core.VolumeReplicaView, now
 
 // isCopying reports whether the node of the volumes answers, and keeps a copy current. A failover is refused then.
 func isCopying(r Reader, g *Replicated) bool {
-	return WhyUnavailable(r, g.Node, core.NodeUnreachable) == "" && CurrentCopies(r, g.Service) > 1
+	answers := WhyUnavailable(r, g.Node, core.NodeUnreachable) == ""
+	return answers && RevertOf(r, g.Service) == nil && CurrentCopies(r, g.Service) > 1
 }
 
 func snapshotPlaces(r Reader, service string) (places []core.DataPlace) {
@@ -92,7 +93,7 @@ func snapshotPlaces(r Reader, service string) (places []core.DataPlace) {
 
 		p := core.DataPlace{
 			Kind: core.DataSnapshot, Name: s.Name, Node: s.Node, Taken: s.Taken, Revision: s.Revision,
-			Trouble: whyNotRestorable(r, &s),
+			Trouble: whyNotRestorable(r, &s), Reverted: s.Reverted,
 		}
 		if s.IsSetAside() {
 			p.Kind = core.DataSetAside

@@ -79,6 +79,9 @@ func busyWith(r Reader, owner string, selects func(volume string) bool) string {
 	if move.IsSwitching() || move.State == core.VolumeFencing && move.Failover.Silent.IsZero() {
 		return "its data has moved to node " + move.To
 	}
+	if RevertOf(r, owner) != nil {
+		return "an operator has chosen between its volumes and their newer copy"
+	}
 	return ""
 }
 

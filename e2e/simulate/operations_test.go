@@ -31,6 +31,7 @@ var unused = map[string]string{
 		"drill prune-snapshots verify-snapshot",
 	"members are fixed when a history begins": "cluster-init cluster-join cluster-leave " +
 		"create-join-token revoke-join-token",
+	"no history reverts a disk":                     "accept-volumes",
 	"a history cannot keep a printed key in a file": "set-recovery-key adopt-secret-keys",
 	"the judge has no promise for it": "except-policy revoke-exception remove-secret remove-volume " +
 		"rename-volume set-service-maintenance delete-services",

@@ -87,7 +87,7 @@ func awaitNoData(r *harness.Replicated, i int) {
 	r.T.Helper()
 	waittest.Until(r.T, r.Names[i]+" deletes its data", func() bool {
 		left, _ := filepath.Glob(r.Volumes(i, "db/data/*")) // the pattern is valid
-		return len(left) == 0
+		return len(left) == 0 || len(left) == 1 && filepath.Base(left[0]) == ".captures"
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -126,6 +127,14 @@ func reportsAfterRestarts(r *harness.Replicated) {
 	restart(home)
 	r.Says(`"db/data/invoices/2" has other content`, "status")
 	wantInvoice(r, r.Volumes(holder, ".differing/db/*/db/data/invoices/2"), 1, goodInvoice)
+
+	// The files are a problem until they are deleted.
+	_, command := r.AwaitAdvice(core.ProblemDataSetAside, "rm -r")
+	r.Says("keeps 1 MiB of files", "status")
+	harness.Execute(r.T, "sh", "-c", command)
+	r.AwaitProblems("nothing is set aside", func(all []core.Risk) bool {
+		return !slices.ContainsFunc(all, func(p core.Risk) bool { return p.Code == core.ProblemDataSetAside })
+	})
 }
 
 // rot changes an invoice in the disk image of the test, below its file system, so that no time changes.

@@ -64,6 +64,9 @@ func (f *Feature) newFetchedRestore(
 }
 
 func checkTurn(r state.Reader, service string, despiteRollout bool) error {
+	if err := state.CheckNotReverted(r, service); err != nil { // a backup must not wait for an operator
+		return err
+	}
 	if despiteRollout {
 		return asBusy(checkNoVolumeJob(r, service))
 	}

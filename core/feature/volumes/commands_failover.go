@@ -175,8 +175,9 @@ func requestedFailover(r state.Reader, service string, now time.Time) (core.Volu
 	case last.IsActive():
 		return last, g, checkNoVolumeJob(r, service)
 	}
+	canMove := !isSilent(r, g.Node) && state.RevertOf(r, service) == nil
 	for _, replica := range g.Replicas(r) {
-		if replica.State == core.ReplicaCurrent && !isSilent(r, g.Node) {
+		if replica.State == core.ReplicaCurrent && canMove {
 			return last, g, core.Errorf(core.CodeConflict, "node %s has the volumes of %s, and answers", g.Node, service).
 				WithObject(core.KindService, service).
 				WithHint("a move loses nothing: instar volume move %s -to %s. If the disk has failed, repeat this command "+

@@ -88,6 +88,9 @@ func checkNoVolumeJob(r state.Reader, service string) error {
 		return conflict("the volumes of %s are moving to node %s", service, move.To).
 			WithHint("try again afterwards, or end the move: instar volume move %s -cancel", service)
 	}
+	if err := state.CheckNotReverted(r, service); err != nil {
+		return err
+	}
 	if err := state.CheckNoVolumeSession(r, service); err != nil {
 		return err
 	}

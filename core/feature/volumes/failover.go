@@ -214,6 +214,10 @@ func (s *step) newestReport(m *core.VolumeMove, g *state.Replicated) (best core.
 }
 
 func checkCanFailOver(r state.Reader, g *state.Replicated, to string) *core.Error {
+	if revert := state.RevertOf(r, g.Service); revert != nil && !revert.IsNewerOn(to) {
+		return core.Errorf(core.CodeConflict, "the copy on %s is not known to be newer than the volumes", to).
+			WithHint("use %s", revert.Text())
+	}
 	_, err := planning.Move{Service: g.Service, From: g.Node, To: to, FromCopy: true}.Target(r)
 	return err
 }
@@ -225,6 +229,8 @@ func (s *step) whyNotAutomatic(m *core.VolumeMove, g *state.Replicated) string {
 	switch f := m.Failover; {
 	case f.Confirmed:
 		return ""
+	case state.RevertOf(s.tx, m.Service) != nil:
+		return "its volumes were reverted, and may have writes that the copy lacks"
 	case !f.Fenced || !g.IsAuto() || g.Unguarded(s.tx) != "":
 		return "an instance without a guard may still run on node " + m.From
 	case node.Shutdown != nil && !node.Shutdown.Ended.IsZero():
@@ -322,6 +328,9 @@ func (s *step) abandonData(m *core.VolumeMove, service string) (id string) {
 		Format: core.Format, Service: service, Name: freeSnapshotName(s.tx, service, s.now), Node: m.From,
 		Revision: svc.Active, By: m.By, Reason: "left by the failover to " + m.To, Purpose: core.PurposeAbandoned,
 		State: core.VolumeAbandoned, Abandoned: true, Created: s.now, Taken: cmp.Or(m.Failover.Silent, s.now),
+	}
+	if state.RevertOf(s.tx, service) != nil {
+		v.Reverted, v.Reason = true, "reverted to older data, and "+v.Reason
 	}
 	for _, name := range m.Volumes {
 		if name.Service == service {

@@ -31,7 +31,7 @@ func (s *step) acceptFound(id string) {
 	v := core.VolumeSnapshot{
 		Format: core.Format, Service: report.Service, Name: report.Job, Node: report.Node,
 		By: "agent:" + report.Node, Reason: "set aside: " + report.Found, Purpose: core.PurposeAbandoned, Abandoned: true,
-		State: core.VolumeSaved, Created: s.now, Taken: report.Taken, Ended: s.now,
+		State: core.VolumeSaved, Created: s.now, Taken: report.Taken, Ended: s.now, Newer: report.Newer,
 	}
 	names := []string{v.Service, v.Name}
 	for _, c := range report.Volumes {

@@ -228,6 +228,7 @@ func movedVolume(r state.Reader, m *core.VolumeMove, name core.VolumeName) core.
 	past := append(state.Handovers(r, &vol), handover)
 	vol.Past = &core.VolumePast{Handovers: past[max(0, len(past)-maxHandovers):]}
 	vol.Node, vol.Restored, vol.Former, vol.Arrives = m.To, true, nil, m.Name
+	vol.Reverted = nil
 	vol.Number++
 	return vol
 }

@@ -16,7 +16,7 @@ import (
 // complete; 0: none waits.
 func (c *controller) keepCopies(ctx context.Context, due loop.Due) (time.Duration, error) {
 	for service := range c.dueReplicated(due) {
-		for _, do := range []func(*step){(*step).placeReplicas, (*step).leaveNode} {
+		for _, do := range []func(*step){(*step).placeReplicas, (*step).holdReverted, (*step).leaveNode} {
 			err := c.update(ctx, service, do)
 			if err != nil {
 				return 0, err
@@ -64,11 +64,13 @@ func (s *step) placeReplicas() {
 		}
 		s.acceptState(&replica)
 		s.acceptComparison(&replica)
+		s.noteRevert(&replica, &g)
 		s.followSource(&replica, &g, isSilent)
 		replicas = append(replicas, replica)
 	}
 	move, _ := state.VolumeMoveOf(s.tx, s.service)
-	if !isSilent && !move.IsActive() { // else no copy could be filled, or a switch may need one
+	isHeld := state.RevertOf(s.tx, s.service) != nil
+	if !isSilent && !isHeld && !move.IsActive() { // else no copy could be filled, or a switch may need one
 		s.replaceReplicas(&g, replicas)
 	}
 }
@@ -199,6 +201,8 @@ func checkCopiesKept(r state.Reader, service string) error {
 // deleteReplica ends the rounds of a copy. That is no order to delete its data: its node asks package keep.
 func (s *step) deleteReplica(replica *core.VolumeReplica) {
 	state.TakeReplicaReport(s.tx, replica)
+	state.TakeRevertReport(s.tx, replica)
+	s.forgetRevert(replica)
 	s.noteDifferences(replica.Node, state.TakeComparison(s.tx, replica))
 	state.VolumeReplicas.Delete(s.tx, replica.ID())
 	s.tx.Describe(core.VerbVolumeCopies, "the copy on "+replica.Node+" is not needed any more")

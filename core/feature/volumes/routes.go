@@ -64,7 +64,7 @@ type restoreVolumesInput struct {
 // Routes returns the operations on volumes and their snapshots.
 func (f *Feature) Routes() []route.Route {
 	return slices.Concat(f.volumeRoutes(), f.volumeSnapshotRoutes(), f.moveRoutes(), f.failoverRoutes(),
-		f.lossRoutes(), f.verifyRoutes(), f.dataRoutes())
+		f.lossRoutes(), f.revertRoutes(), f.verifyRoutes(), f.dataRoutes())
 }
 
 func (f *Feature) volumeRoutes() []route.Route {

@@ -36,6 +36,11 @@ func (n *Node) Prepare(
 			move.Has(v.ID(inst.Service)) && move.IsSwitching() {
 			continue // the instance waits for the move, and asks again before it starts
 		}
+		if managed && !inst.Waits {
+			if err := n.checkNewest(ctx, v.Owner(inst.Service)); err != nil {
+				return nil, sdk.Unavailable(0, "%w", err)
+			}
+		}
 		source, err := n.findSource(ctx, view, v.Owner(inst.Service), v)
 		if err != nil {
 			return nil, fmt.Errorf("volume %s: %w", v.Name, err)

@@ -31,12 +31,36 @@ func (n *Node) checkVolumeData(ctx context.Context, view *state.View, vol *core.
 	if n.awaitsOriginal(vol) {
 		return sdk.NotFound("it has not adopted %s yet; its first instance does that", vol.Adopts.Source)
 	}
-	if !wasCreated && volumedir.BeginsEmpty(vol) {
+	if !wasCreated && volumedir.BeginsEmpty(vol) && !n.isOlderThanCopy(view, vol) {
 		if older, err := n.isOlderThanNode(ctx, view, vol); err != nil || !older {
 			return err
 		}
 	}
 	return sdk.NotFound("its data is missing: node %s has no directory %s. %s", n.Name, path, remedyForLoss(view, vol))
+}
+
+// isOlderThanCopy reports whether a volume has a whole copy although this node has created none of that copy's volumes.
+// Then the machine has gone back to a time before the service. One missing volume proves nothing, because a holder adds
+// new volumes to its copy by itself.
+func (n *Node) isOlderThanCopy(view *state.View, vol *core.Volume) bool {
+	wasCreated := func(v core.VolumeName) bool {
+		return volumedir.Dir(n.Dir).WasCreated(&core.Volume{Service: v.Service, Name: v.Name, Number: v.Number})
+	}
+	name := core.VolumeName{Service: vol.Service, Name: vol.Name, Number: vol.Number}
+
+	g, _ := state.ReplicatedOf(view, vol.Service)
+	return slices.ContainsFunc(g.Replicas(view), func(replica core.VolumeReplica) bool {
+		isCopied := replica.State != core.ReplicaEmpty && slices.Contains(replica.Volumes, name)
+		return isCopied && !slices.ContainsFunc(replica.Volumes, wasCreated)
+	})
+}
+
+// checkNewest returns an error if the volumes of a service are older than one of their copies.
+func (n *Node) checkNewest(ctx context.Context, service string) error {
+	if n.Replicas == nil {
+		return nil
+	}
+	return n.Replicas.CheckNewest(ctx, service)
 }
 
 func remedyForLoss(view *state.View, vol *core.Volume) string {
@@ -93,6 +117,10 @@ func (n *Node) isOlderThanNode(ctx context.Context, view *state.View, vol *core.
 // checkVolumeSnapshotData returns an error if a snapshot would be empty because data is lost. It would replace good
 // snapshots. The snapshot before a restore may be empty.
 func (n *Node) checkVolumeSnapshotData(ctx context.Context, s *core.VolumeSnapshot) error {
+	if err := n.checkNewest(ctx, s.Service); err != nil {
+		return err
+	}
+
 	view := n.View()
 	for _, v := range s.Volumes {
 		vol, _ := state.Volumes.Get(view, core.VolumeID(s.Service, v.Name))

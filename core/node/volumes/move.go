@@ -264,6 +264,7 @@ func (n *Node) isAbandoned(view *state.View, in volumedir.Incoming) bool {
 
 // Replicas has this node's copies of other nodes' volumes; core/node/volumes/replica implements it.
 type Replicas interface {
+	CheckNewest(ctx context.Context, service string) error
 	SeesVolume(ctx context.Context, vol *core.Volume) bool
 	CatchUp(ctx context.Context, replica *core.VolumeReplica) error
 	Reserve(ctx context.Context, replica *core.VolumeReplica, m *core.VolumeMove) (taken time.Time, err error)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
@@ -14,6 +15,7 @@ import (
 var outageCodes = []core.ProblemCode{
 	core.ProblemCrashLoop, core.ProblemOutOfMemory, core.ProblemUnhealthy, core.ProblemInstanceUnreachable,
 	core.ProblemNotServing, core.ProblemWaitsForNode, core.ProblemNoRoom, core.ProblemFailover, core.ProblemVolumeLost,
+	core.ProblemVolumeReverted,
 }
 
 // causes finds which problems of a list follow from others.
@@ -45,6 +47,9 @@ func (l List) addCauses(risks []core.Risk) {
 		}
 
 		r.CausedBy = root.Ref()
+		if root.Code == core.ProblemVolumeReverted { // nothing starts before the operator's choice
+			r.Hint, r.Next, r.NextAt = "", "", time.Time{}
+		}
 		if r.Code == core.ProblemRequestsFail && root.Service != r.Service {
 			r.Hint = "" // neither its logs nor a rollback would help
 		}
@@ -82,6 +87,12 @@ func (c causes) serviceCauseOf(r *core.Risk) *core.Risk {
 		for _, other := range c.ofService[r.Service] {
 			isFresh := other.Code == core.ProblemWritesLost && hasJustMoved(c.view, r.Service, c.now)
 			if isFresh || other.Code == core.ProblemCalleeDown || c.isDown(other) {
+				return other
+			}
+		}
+	case r.Code == core.ProblemCrashLoop, r.Code == core.ProblemNotServing:
+		for _, other := range c.ofService[r.Service] {
+			if other.Code == core.ProblemVolumeReverted {
 				return other
 			}
 		}

@@ -14,7 +14,11 @@ func replicaRisks(v *state.View) (out []core.Risk) {
 	for _, g := range state.AllReplicated(v) {
 		move, _ := state.VolumeMoveOf(v, g.Service)
 		command := "instar volume failover " + g.Service
+		held := state.CheckNotReverted(v, g.Service)
 		switch silence := state.WhyUnavailable(v, g.Node, core.NodeUnreachable); {
+		case held != nil && move.State != core.VolumeFencing:
+			out = append(out, serviceRisk(g.Service, core.ProblemVolumeReverted, core.SeverityCritical, held.Hint,
+				"%s", held.Message))
 		case move.State == core.VolumeFencing && move.Awaits != "" && !canFailOver(v, g.Service):
 			out = append(out, serviceRisk(g.Service, core.ProblemFailover, core.SeverityCritical,
 				"bring node "+g.Node+" or that of a copy back. To restore older data instead, first: "+command+" -cancel",

@@ -2,6 +2,7 @@ package problems
 
 import (
 	"fmt"
+	"path"
 	"slices"
 
 	"github.com/instarhq/instar/core"
@@ -22,11 +23,34 @@ func setAsideRisks(v *state.View) (out []core.Risk) {
 		for _, c := range s.Volumes {
 			bytes += c.Bytes
 		}
+		severity := core.SeverityNotice
+		if s.Newer {
+			severity = core.SeverityWarning
+		}
 		hint := fmt.Sprintf("to use it: `instar volume restore %[1]s %[2]s`; to free the space: "+
 			"`instar volume snapshot remove %[1]s %[2]s`", state.DeclaredName(v, s.Service), s.Name)
-		out = append(out, about(id, serviceRisk(s.Service, core.ProblemDataSetAside, core.SeverityNotice, hint,
+		out = append(out, about(id, serviceRisk(s.Service, core.ProblemDataSetAside, severity, hint,
 			"service %s: node %s keeps %d MiB of its data of %s (%s)",
-			s.Service, s.Node, (bytes+1<<20-1)>>20, s.Taken.UTC().Format("2006-01-02 15:04:05 MST"), s.Reason)))
+			s.Service, s.Node, wholeMiB(bytes), s.Taken.UTC().Format("2006-01-02 15:04:05 MST"), s.Reason)))
+	}
+	return append(out, differingRisks(v)...)
+}
+
+// differingRisks returns a notice for each node that keeps files in which a copy has differed from its volume.
+func differingRisks(v *state.View) (out []core.Risk) {
+	for id, report := range state.VolumeStatuses.All(v) {
+		node, exists := state.Nodes.Get(v, report.Node)
+		if report.Differing == 0 || !exists || state.IsRemoved(v, report.Node) {
+			continue
+		}
+
+		dir := path.Join(node.VolumeDir, ".differing", report.Service)
+		hint := fmt.Sprintf("check whether the volume needs them; to free the space, on %s: `sudo rm -r %q`", node.Name, dir)
+		out = append(out, about(id, serviceRisk(report.Service, core.ProblemDataSetAside, core.SeverityNotice, hint,
+			"service %s: node %s keeps %d MiB of files in which its copy has differed from the volume",
+			report.Service, node.Name, wholeMiB(report.Differing))))
 	}
 	return out
 }
+
+func wholeMiB(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }

@@ -28,7 +28,8 @@ const noteFile = ".note.json"
 // Note says what a snapshot is that the store may not know yet.
 type Note struct {
 	Reason string    `json:"reason"`
-	Taken  time.Time `json:"taken"` // zero: the time of its newest file
+	Taken  time.Time `json:"taken"`           // zero: the time of its newest file
+	Newer  bool      `json:"newer,omitempty"` // as in core.VolumeSnapshot
 }
 
 // AllVolumes returns the directories of volumes that exist, whatever their numbers.

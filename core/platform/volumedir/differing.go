@@ -32,6 +32,29 @@ func (d Dir) Differing(service string) string {
 	return dir
 }
 
+// MeasureDiffering returns, by service, the bytes that the files of Differing use; at least 1.
+func (d Dir) MeasureDiffering() (map[string]int64, error) {
+	services, err := os.ReadDir(filepath.Join(string(d), differingDir))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+
+	sizes := map[string]int64{}
+	for _, service := range services {
+		dir := d.Differing(service.Name())
+		if dir == "" || !service.IsDir() {
+			continue
+		}
+
+		size, err := Size(dir)
+		if err != nil {
+			return nil, err
+		}
+		sizes[service.Name()] = max(1, size)
+	}
+	return sizes, nil
+}
+
 // SetFilesAside copies some files and symbolic links of a tree into a private directory, and syncs them. The tree stays
 // whole, because a failover may need it. A name that is taken gets a number.
 func SetFilesAside(ctx context.Context, tree string, paths []string, dir string) error {

@@ -4,6 +4,7 @@
 //	SERVICE/VOLUME/NUMBER              a volume; the number increases when a removed volume is created again
 //	SERVICE/VOLUME/.restore-JOB        staging directory of a restore: see Switch and Dir.Restore
 //	SERVICE/VOLUME/.mirror-NODE/SLOT   what this node sends to the copy on another node
+//	SERVICE/VOLUME/.captures           the serial numbers of what it has sent, which reveal a reverted disk
 //	SERVICE/VOLUME/.replica/SLOT       this node's copy of another node's volume
 //	.replicas/SERVICE.json             says which slot of that copy is whole
 //	.snapshots/SERVICE/SNAPSHOT/VOLUME the copy of a volume in a snapshot

@@ -40,6 +40,8 @@ type Held struct {
 	Generation uint64            `json:"generation,omitempty"`
 	// Rounds has, by slot, the round of rsync that has last written it, if that has ended. Since level 12.
 	Rounds map[string]Round `json:"rounds,omitempty"`
+	// Captures has one entry for each volume, unless the source has an older version. Since level 14.
+	Captures []Capture `json:"captures,omitempty"`
 	// IsUnreadable: the file is damaged, so any slot may be the whole one.
 	IsUnreadable bool `json:"-"`
 }

@@ -46,7 +46,7 @@ func (u commands) volumeCommand() *cli.Command {
 				Action: connect.Action(u.volumeRename),
 			},
 			u.volumeSnapshotCommand(), u.volumeRestoreCommand(), u.volumeMoveCommand(), u.volumeFailoverCommand(),
-			u.volumeAcceptLossCommand(),
+			u.volumeAcceptCommand(), u.volumeAcceptLossCommand(),
 			u.volumeVerifyCommand(),
 		},
 	}

@@ -172,6 +172,9 @@ func volumesText(service string, p *core.DataPlace) string {
 }
 
 func newerText(p *core.DataPlace) string {
+	if p.Reverted {
+		return "the older data, with any writes since the revert, is in"
+	}
 	if p.Taken.IsZero() {
 		return "newer data may be in"
 	}

@@ -30,8 +30,12 @@ func (h *holder) protect(ctx context.Context, held *volumedir.Held, identities m
 	if reason == "" {
 		return nil
 	}
+	return h.startAnew(ctx, held, volumedir.Note{Reason: reason})
+}
 
-	if err := h.setCopyAside(ctx, held, reason); err != nil {
+// startAnew sets the whole copy aside, and leaves an empty one.
+func (h *holder) startAnew(ctx context.Context, held *volumedir.Held, note volumedir.Note) error {
+	if err := h.setCopyAside(ctx, held, note); err != nil {
 		return err
 	}
 	clear(h.marks)
@@ -41,7 +45,7 @@ func (h *holder) protect(ctx context.Context, held *volumedir.Held, identities m
 }
 
 // setCopyAside turns a copy into one volume snapshot for each service.
-func (n *Node) setCopyAside(ctx context.Context, held *volumedir.Held, reason string) error {
+func (n *Node) setCopyAside(ctx context.Context, held *volumedir.Held, note volumedir.Note) error {
 	paths := map[string]map[string]string{}
 	for _, v := range n.cfg.Dir.HeldVolumes(held) {
 		if paths[v.Service] == nil {
@@ -50,7 +54,7 @@ func (n *Node) setCopyAside(ctx context.Context, held *volumedir.Held, reason st
 		paths[v.Service][v.Name] = n.cfg.Dir.ReplicaSlots(v).Path(held.Slot)
 	}
 
-	note := volumedir.Note{Reason: "it was a copy, and " + reason, Taken: held.Taken}
+	note.Reason, note.Taken = "it was a copy, and "+note.Reason, held.Taken
 	for service := range paths {
 		if err := n.setAside(ctx, service, paths[service], note); err != nil {
 			return err
@@ -137,6 +141,7 @@ func (n *Node) reportUnlisted(ctx context.Context, unlisted []core.VolumeSnapsho
 				state.VolumeStatuses.Put(tx, core.VolumeStatusID(n.cfg.Node, s.Service, s.Name), core.VolumeStatus{
 					Format: core.Format, Node: n.cfg.Node, Service: s.Service, Job: s.Name, State: core.VolumeAbandoned,
 					Volumes: volumes, Found: note.Reason, Taken: note.Taken.UTC().Round(0), At: time.Now().UTC().Round(0),
+					Newer: note.Newer,
 				})
 			}
 			return nil

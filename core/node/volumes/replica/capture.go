@@ -65,7 +65,10 @@ func (j *captureJob) run(ctx context.Context, asked *request) (err error) {
 	if after, _ := j.restores(); after != before {
 		return errRestoring
 	}
-	return j.identify(before)
+	if err := j.identify(before); err != nil {
+		return err
+	}
+	return j.numberCapture(asked)
 }
 
 // capture takes snapshots if their streams would have everything, and otherwise refreshes mirrors.

@@ -101,6 +101,9 @@ func (n *Node) findListed(ctx context.Context, peer string, asked *request) (str
 	if err := state.CheckNotFrozen(view); err != nil {
 		return "", err
 	}
+	if err := state.CheckNotReverted(view, v.Service); err != nil {
+		return "", err
+	}
 	return volumedir.Existing(n.cfg.Dir.Volume(v.Service, v.Name, v.Number))
 }
 

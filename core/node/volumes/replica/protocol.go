@@ -27,6 +27,10 @@ const (
 	askData     question = "data"     // of one volume; the stream of btrfs or package transfer follows the answer
 	askEnd      question = "end"      // whether the data of the round has stayed unchanged
 	askListing  question = "listing"  // of one volume; package compare follows the answer; since level 12
+
+	// Since level 14.
+	askClaim     question = "claim"     // the node of the volumes, of a holder: which captures it has
+	askForgotten question = "forgotten" // a holder, of the node that made its captures: whether its disk is older
 )
 
 // The methods of a round.
@@ -48,6 +52,9 @@ type request struct {
 	Move    string            `json:"move,omitempty"`    // for askListing: keep the hashes until this move ends
 	Limited bool              `json:"limited,omitempty"` // for askListing: read at Config.VerifyRate
 	Cache   compare.Cache     `json:"cache,omitempty"`   // for askListing; an older source uses its cache
+	// Claim describes the holder's copy. Serial is the least serial number for a new capture. Since level 14.
+	Claim  claim `json:"claim,omitzero"`
+	Serial int64 `json:"serial,omitempty"`
 }
 
 type answer struct {
@@ -65,6 +72,10 @@ type answer struct {
 	Began   time.Time `json:"began,omitzero"`
 	Origin  string    `json:"origin,omitempty"`
 	Mirrors string    `json:"mirrors,omitempty"`
+	// Serials has that of each volume's capture. IsReverted: the holder's copy is newer. Since level 14.
+	Serials    []int64 `json:"serials,omitempty"`
+	IsReverted bool    `json:"reverted,omitempty"`
+	Claim      claim   `json:"claim,omitzero"`
 }
 
 // open sends a request, and returns the connection after the answer. It is closed when ctx ends.

@@ -10,6 +10,8 @@
 // No round proves that a copy is right. So the holder compares contents with the volumes (verify.go, listing.go) and
 // repairs the copy (repair.go): on request and by a schedule (schedule.go), and before each move (move.go).
 //
+// A source whose disk has gone back in time must not overwrite a newer copy (revert.go).
+//
 // The package also ends all whole data that the store does not place on the node (sweep.go). It asks the other nodes
 // (evidence.go), lets package keep decide, and sets aside what may be the last or the newest data (aside.go).
 package replica
@@ -79,13 +81,14 @@ type Node struct {
 	holders map[string]*holder // by service
 	sources map[string]*source // by service
 	sums    map[movingVolume]*compare.Sums
+	asked   map[string]bool // by the id of a copy: CheckNewest has found nothing
 }
 
 // New returns a Node. It holds copies while Run runs.
 func New(cfg Config) *Node {
 	return &Node{
 		cfg: cfg, bandwidth: newBandwidth(cfg.Bandwidth), holders: map[string]*holder{}, sources: map[string]*source{},
-		wake: make(chan struct{}, 1), sums: map[movingVolume]*compare.Sums{},
+		wake: make(chan struct{}, 1), sums: map[movingVolume]*compare.Sums{}, asked: map[string]bool{},
 		verifyRate: rate.NewLimiter(rate.Limit(cmp.Or(cfg.VerifyRate, core.DefaultVerifyRate)), compare.MaxRead),
 	}
 }
@@ -102,7 +105,7 @@ func (n *Node) Run(ctx context.Context, view func() *state.View) error {
 
 	for next := sweepSoon; ; {
 		n.syncHolders(ctx, view(), view)
-		if err := errors.Join(n.setTransfersAside(ctx, view()), n.sweep(ctx, view)); err != nil {
+		if err := errors.Join(n.setTransfersAside(ctx, view()), n.sweep(ctx, view), n.reportDiffering(ctx)); err != nil {
 			n.cfg.Logger.Debug("former data of volumes stays for now", "error", err)
 			next = min(2*next, sweepEvery/10)
 		} else {
@@ -223,4 +226,16 @@ func (n *Node) Held() (all []core.VolumeReplicaView) {
 		all = append(all, h.describe())
 	}
 	return all
+}
+
+// report makes one attempt to write what this node has found.
+func (n *Node) report(ctx context.Context, write func(*state.Tx)) error {
+	ctx, cancel := context.WithTimeout(ctx, evidenceTimeout)
+	defer cancel()
+	meta := core.Meta{Principal: "agent:" + n.cfg.Node, Verb: string(core.VerbAgentReport), Origin: n.cfg.Node}
+	_, err := n.cfg.State.Update(ctx, meta, func(tx *state.Tx) error {
+		write(tx)
+		return nil
+	})
+	return err
 }

@@ -50,6 +50,9 @@ func (h *holder) pull(ctx context.Context, before *volumedir.Held) (volumedir.He
 	if err := h.protect(ctx, before, nil); err != nil { // the source may never answer
 		return volumedir.Held{}, err
 	}
+	if err := h.protectMoved(ctx, before); err != nil {
+		return volumedir.Held{}, err
+	}
 
 	asked, err := h.prepare(ctx, before)
 	if err != nil {
@@ -57,6 +60,12 @@ func (h *holder) pull(ctx context.Context, before *volumedir.Held) (volumedir.He
 	}
 	began := time.Now()
 	got, err := h.ask(ctx, h.replica.Source, &asked)
+	if got.IsReverted && before.Slot != "" && !asked.Claim.canHold(h.view()) {
+		if err := h.startAnew(ctx, before, newerNote(h.view(), asked.Claim)); err != nil {
+			return volumedir.Held{}, err
+		}
+		return h.pull(ctx, before)
+	}
 	if err == nil && len(got.Bytes) != len(asked.Volumes) {
 		err = errors.New("the source has captured other volumes")
 	}
@@ -86,7 +95,7 @@ func (h *holder) pullCaptured(ctx context.Context, asked *request, got *answer, 
 ) (volumedir.Held, error) {
 	next := volumedir.Held{
 		Service: asked.Service, Volumes: asked.Volumes, Slot: spareSlot(before.Slot), Taken: check.asked.Add(got.After),
-		Method: got.Method, Identities: got.Identities, Generation: state.Generation(h.view()),
+		Method: got.Method, Identities: got.Identities, Generation: state.Generation(h.view()), Captures: h.capturesOf(got),
 	}
 	if got.Method == byBtrfs {
 		next.Slot = asked.Round
@@ -125,6 +134,7 @@ func (h *holder) prepare(ctx context.Context, before *volumedir.Held) (request, 
 	asked := request{
 		Ask: askCapture, Service: h.replica.Service, Volumes: h.replica.Volumes, Round: rand.Text(),
 		Btrfs: h.failures < 2*maxFailures, Anew: h.repairs.rounds == repairRounds,
+		Claim: h.claimOf(before), Serial: time.Now().UnixMilli(),
 	}
 	isTrusted := h.failures < maxFailures && !asked.Anew
 	if before.Method == byBtrfs && isTrusted && dir.Holds(before, asked.Volumes) {

@@ -76,6 +76,7 @@ type capture struct {
 	parent          string // the round of which both nodes have snapshots; empty: none
 	taken           time.Time
 	bytes           []int64
+	serials         []int64
 	journals        []volumedir.Journal // of the mirrors
 	identities      map[string]string   // of the directories, by volume
 	origin, mirrors string              // as in an answer
@@ -120,17 +121,25 @@ func (n *Node) Serve(ctx context.Context, conn net.Conn, peer string) error {
 	if asked.Ask == askListing && len(asked.Volumes) == 1 {
 		return n.serveListing(ctx, conn, peer, &asked)
 	}
+	if asked.Ask == askClaim {
+		return message.Write(conn, n.answerClaim(asked.Service))
+	}
+	if asked.Ask == askForgotten {
+		return message.Write(conn, n.answerForgotten(asked.Claim, peer))
+	}
 
 	began := time.Now()
 	replica, _ := state.VolumeReplicas.Get(n.cfg.State.View(), core.VolumeReplicaID(asked.Service, peer))
 	c, err := n.findCapture(ctx, &replica, &asked)
 	if err != nil {
 		isFull := errors.Is(err, volumedir.ErrNoRoom) || errors.Is(err, syscall.ENOSPC)
-		return message.Write(conn, answer{Refusal: fmt.Sprintf("%.1000s", err), IsFull: isFull}) // the holder reports it
+		return message.Write(conn, answer{ // the holder reports it
+			Refusal: fmt.Sprintf("%.1000s", err), IsFull: isFull, IsReverted: errors.Is(err, errReverted),
+		})
 	}
 	err = message.Write(conn, answer{
 		Method: c.method, After: c.taken.Sub(began), Bytes: c.bytes, Identities: c.identities,
-		Began: began, Origin: c.origin, Mirrors: c.mirrors,
+		Began: began, Origin: c.origin, Mirrors: c.mirrors, Serials: c.serials,
 	})
 	if err != nil || asked.Ask != askData {
 		return err
@@ -153,6 +162,12 @@ func (n *Node) findCapture(ctx context.Context, replica *core.VolumeReplica, ask
 	}
 	s := n.sourceOf(replica.Service)
 	if asked.Ask == askCapture {
+		if err := n.checkClaim(ctx, replica, asked.Claim); err != nil {
+			return capture{}, err
+		}
+		if err := state.CheckNotReverted(view, replica.Service); err != nil {
+			return capture{}, err
+		}
 		return n.capture(ctx, s, replica, asked)
 	}
 	n.mu.Lock()

@@ -87,9 +87,17 @@ func (n *Node) sweepCopy(ctx context.Context, r state.Reader, held *volumedir.He
 
 	switch verdict.Action {
 	case keep.Delete:
+		c := n.claimOf(held)
+		isNewer, err := n.isNewerThanSource(ctx, r, c)
+		if err != nil {
+			return err
+		}
+		if isNewer {
+			return n.setCopyAside(ctx, held, newerNote(r, c))
+		}
 		return n.cfg.Dir.ForgetHeld(held.Service)
 	case keep.SetAside:
-		return n.setCopyAside(ctx, held, verdict.Reason)
+		return n.setCopyAside(ctx, held, volumedir.Note{Reason: verdict.Reason})
 	}
 	return errKept
 }
