@@ -32,7 +32,7 @@ const likeBridge = "127.76.0.9"
 func TestUpgradeKeepsConnections(t *testing.T) {
 	soak.Only(t, soak.Upgrade)
 	t.Parallel()
-	c := harness.StartCluster(t, node.Options{Bin: releasedBinaries(t)}, func(dataDir string) {
+	c := harness.StartCluster(t, node.Options{Bin: withOtherProxy(t, releasedBinaries(t))}, func(dataDir string) {
 		harness.FailOn(t, os.MkdirAll(dataDir, 0o700))
 		saved := fmt.Appendf(nil, `{%q: {"host": %q, "ports": {}}}`, links.Target(likeBridge), likeBridge)
 		harness.FailOn(t, os.WriteFile(filepath.Join(dataDir, datadir.Links), saved, 0o600))
@@ -85,6 +85,17 @@ func TestUpgradeKeepsConnections(t *testing.T) {
 		process := old[target]
 		c.Await("the old process ends", func() bool { return !process.Alive() })
 	}
+}
+
+// withOtherProxy copies some programs, and adds a byte to the proxy. Just after a release, it would be the same file as
+// the current one, and so would not be replaced.
+func withOtherProxy(t *testing.T, bin string) string {
+	t.Helper()
+	dir, err := node.TempDir()
+	harness.FailOn(t, err)
+	t.Cleanup(func() { harness.FailOn(t, os.RemoveAll(dir)) })
+	harness.ScriptIn(t, dir, fmt.Sprintf("cp %q/* .; echo >>instar-traffic-proxy", bin))
+	return dir
 }
 
 // applyTCPService rolls out a service, with a TCP route unless listen is empty. value is an expression for its
