@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +19,7 @@ import (
 type adapter struct {
 	machine *fsm.Machine
 	fail    func(error)
+	sources func([]raft.Server) []fsm.Source
 
 	mu       sync.Mutex
 	incoming *fsm.Incoming // complete, not yet installed
@@ -180,7 +182,7 @@ func (a *adapter) Create(_ raft.SnapshotVersion, index, term uint64, configurati
 ) (raft.SnapshotSink, error) {
 	return &sink{
 		adapter: a, index: index, term: term, configuration: raft.EncodeConfiguration(configuration),
-		configIndex: configIndex,
+		configIndex: configIndex, servers: configuration.Servers,
 	}, nil
 }
 
@@ -191,6 +193,7 @@ type sink struct {
 	index, term   uint64
 	configuration []byte
 	configIndex   uint64
+	servers       []raft.Server
 	incoming      *fsm.Incoming
 }
 
@@ -220,7 +223,9 @@ func (s *sink) Close() error {
 	if s.incoming == nil {
 		return s.adapter.machine.Advance(s.index, s.term, s.configuration, s.configIndex)
 	}
-	if err := s.incoming.Verify(); err != nil {
+	// The file that it replaces may be the last one with records that the sender has lost.
+	sources := append([]fsm.Source{s.adapter.machine.RawRecords}, s.adapter.sources(s.servers)...)
+	if _, err := mendReceived(context.Background(), s.incoming, sources...); err != nil {
 		return err
 	}
 	if err := s.incoming.Place(s.index, s.term, s.configuration, s.configIndex); err != nil {

@@ -80,6 +80,9 @@ func (c *Config) complete() error {
 	if c.Heartbeat == 0 {
 		c.Heartbeat = heartbeat
 	}
+	if c.watchEvery == 0 {
+		c.watchEvery = watchEvery
+	}
 	if c.segmentBytes == 0 {
 		c.segmentBytes = segmentBytes
 	}

@@ -98,6 +98,13 @@ func (d *dir) has(name string) bool {
 	return err == nil
 }
 
+// removeLeftovers deletes the copies of a state file that a crash has left. Each is as large as the store.
+func (d *dir) removeLeftovers() {
+	for _, suffix := range []string{incomingSnapshot, "restore", "recover", "repair"} {
+		_ = os.Remove(d.file(stateFile + "." + suffix)) // usually there is none
+	}
+}
+
 // close unlocks first, because a child that another goroutine is starting shares the open file.
 func (d *dir) close() error {
 	_ = unix.Flock(int(d.lock.Fd()), unix.LOCK_UN) // fails only if the file is closed, which Close reports

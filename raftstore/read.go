@@ -40,6 +40,20 @@ func (s *Store) Each(ctx context.Context, kind core.Kind, at uint64, visit func(
 	return s.machine.Each(kind, at, visit)
 }
 
+// Load visits the current objects of some kinds, all as of one record. It returns that record, and the feed of the
+// later ones. Unlike reads as of a record, it takes no longer in an old store.
+func (s *Store) Load(
+	ctx context.Context, kinds []core.Kind, visit func(core.Object) error,
+) (uint64, iter.Seq2[core.Record, error], error) {
+	head, err := s.machine.EachCurrent(kinds, func(o core.Object) error {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		return visit(o)
+	})
+	return head.Size, s.changes(ctx, head.Origin, head.Size), err
+}
+
 // Limits for the batches of a feed.
 const (
 	feedRecords = 256
@@ -49,7 +63,10 @@ const (
 // Changes implements core.Feed. It ends with core.ErrReplaced after a restore, which gives the log another origin. It
 // continues after a snapshot that this node gets because it is behind, because the log is the same.
 func (s *Store) Changes(ctx context.Context, after uint64) iter.Seq2[core.Record, error] {
-	origin := s.Origin()
+	return s.changes(ctx, s.Origin(), after)
+}
+
+func (s *Store) changes(ctx context.Context, origin string, after uint64) iter.Seq2[core.Record, error] {
 	return func(yield func(core.Record, error) bool) {
 		for {
 			changed := s.machine.Changed() // before the read, so that no batch is missed
@@ -150,8 +167,8 @@ func (s *Store) tree(ctx context.Context, size uint64, read func(audit.Nodes, co
 	})
 }
 
-// Verify reads the complete state and recomputes it from the records. It needs about six seconds per gigabyte, and does
-// not block the store. CodeCorrupt describes the difference.
+// Verify reads the complete state and recomputes it from the records. It repairs nothing, and does not block the store.
+// CodeCorrupt describes the difference.
 func (s *Store) Verify(ctx context.Context) error { return s.machine.Verify(ctx) }
 
 // ReadIndex returns a sequence number that includes everything that was committed on any node before the call. After

@@ -91,6 +91,7 @@ func Recover(ctx context.Context, config RecoverConfig) (result Recovered, err e
 // openOffline opens the files of a store without Raft.
 func openOffline(config RecoverConfig) (*Store, error) {
 	c := Config{Dir: config.Dir, Node: config.Node, Now: config.Now, Logger: config.Logger, Join: true}
+	c.FSM.OpenDamaged = true
 	if err := c.complete(); err != nil {
 		return nil, err
 	}
@@ -192,7 +193,7 @@ func (s *Store) recovered(ctx context.Context, config RecoverConfig, result *Rec
 	if err := s.machine.WriteTo(incoming, nil); err != nil {
 		return nil, errors.Join(err, incoming.Abort())
 	}
-	if err := incoming.Verify(); err != nil {
+	if _, err := mendReceived(ctx, incoming); err != nil {
 		return nil, err
 	}
 	identity := s.machine.Identity()

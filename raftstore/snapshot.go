@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -32,17 +33,37 @@ type SnapshotInfo struct {
 	Head   core.TreeHead `json:"head"`
 	Bytes  int64         `json:"bytes"`            // size of the state file in it
 	Digest core.Digest   `json:"digest,omitempty"` // of the snapshot file up to its last line, which has this digest
+	// Damage is what the check of the state has found, and no other member could repair.
+	Damage core.StoreDamage `json:"damage,omitzero"`
 }
 
 // Snapshot writes a file from which Restore creates the complete store: every object and every record. It does not
-// block the store. The snapshot has the state at the time of the call.
+// block the store. The snapshot has the state at the time of the call. It gets the check of a restore. If that finds
+// damage that cannot be repaired, the snapshot is written nevertheless, and SnapshotInfo.Damage says so.
 func (s *Store) Snapshot(ctx context.Context, w io.Writer) (SnapshotInfo, error) {
+	info, err := s.writeSnapshot(ctx, w, true)
+	if !errors.Is(err, errNewDamage) {
+		return info, err
+	}
+
+	if _, err := s.Repair(ctx, nil); err != nil {
+		s.config.Logger.Warn("the store was not repaired before a snapshot", "error", err)
+	}
+	return s.writeSnapshot(ctx, w, false)
+}
+
+// errNewDamage ends a snapshot before its first byte.
+var errNewDamage = errors.New("the store has damage whose repair was not tried yet")
+
+func (s *Store) writeSnapshot(ctx context.Context, w io.Writer, refusesNewDamage bool) (SnapshotInfo, error) {
 	var info SnapshotInfo
 	sum := sha256.New()
 	out := &interruptible{ctx, io.MultiWriter(w, sum)}
-	err := s.machine.WriteTo(out, func(position fsm.Position, _ []byte, identity fsm.Identity, size int64) error {
-		info.Head = core.TreeHead{Origin: identity.Origin(), Size: position.Seq, Root: position.Root}
-		info.Bytes = size
+	err := s.machine.WriteChecked(ctx, out, func(head core.TreeHead, size int64, damage fsm.Damage) error {
+		info = SnapshotInfo{Head: head, Bytes: size, Damage: describe(damage)}
+		if refusesNewDamage && info.Damage != s.Damage() {
+			return errNewDamage
+		}
 		header, err := json.Marshal(info)
 		if err != nil {
 			return err
@@ -102,19 +123,43 @@ func (s *Store) RestoreAnd(
 func (s *Store) RestoreOver(
 	ctx context.Context, r io.Reader, meta core.Meta, isEmpty func() bool, besides func(then Lister) ([]core.Op, error),
 ) (core.Receipt, error) {
+	return s.RestoreWith(ctx, r, meta, RestoreOptions{IsEmpty: isEmpty, Besides: besides})
+}
+
+// RestoreOptions are the options of RestoreWith. IsEmpty and Besides are required; see RestoreOver.
+type RestoreOptions struct {
+	IsEmpty func() bool
+	Besides func(then Lister) ([]core.Op, error)
+	// AcceptDamage restores a snapshot with damaged records, if all current objects are intact. Those records become
+	// holes of the log.
+	AcceptDamage bool
+}
+
+// RestoreWith is RestoreOver with more options.
+func (s *Store) RestoreWith(
+	ctx context.Context, r io.Reader, meta core.Meta, options RestoreOptions,
+) (core.Receipt, error) {
 	if !s.IsLeader() {
 		return core.Receipt{}, s.notLeader()
 	}
-	incoming, digest, err := s.receive(ctx, r)
+	incoming, digest, err := receive(ctx, r, s.dir.file(stateFile+".restore"))
 	if err != nil {
 		return core.Receipt{}, err
 	}
 	defer incoming.Remove() //nolint:errcheck // the next one replaces it
-	identity, err := s.identityAfter(incoming, isEmpty)
+
+	if err := admit(ctx, incoming, options.AcceptDamage, append(s.peers(), s.machine.RawRecords)...); err != nil {
+		return core.Receipt{}, err
+	}
+	if err := s.checkFormatOf(incoming); err != nil {
+		return core.Receipt{}, err
+	}
+
+	identity, err := s.identityAfter(incoming, options.IsEmpty)
 	if err != nil {
 		return core.Receipt{}, err
 	}
-	also, err := besides(incoming)
+	also, err := options.Besides(incoming)
 	if err != nil {
 		return core.Receipt{}, err
 	}
@@ -134,8 +179,41 @@ func (s *Store) RestoreOver(
 	return s.lineageReceipt(ctx, identity)
 }
 
-// receive reads a snapshot file into the data directory and verifies it.
-func (s *Store) receive(ctx context.Context, r io.Reader) (*fsm.Incoming, core.Digest, error) {
+// CheckSnapshot returns the error with which an empty store would refuse a snapshot. It needs space for the state in
+// dir.
+func CheckSnapshot(ctx context.Context, dir string, r io.Reader, acceptDamage bool) error {
+	incoming, _, err := receive(ctx, r, filepath.Join(dir, stateFile+".restore"))
+	if err != nil {
+		return err
+	}
+	defer incoming.Remove() //nolint:errcheck // the next one replaces it
+	return admit(ctx, incoming, acceptDamage)
+}
+
+// admit verifies the state of a snapshot, and repairs it as far as the sources can.
+func admit(ctx context.Context, incoming *fsm.Incoming, acceptDamage bool, sources ...fsm.Source) error {
+	damage, err := mendReceived(ctx, incoming, sources...)
+	switch {
+	case err != nil, damage.Err() == nil:
+		return err
+	case acceptDamage:
+		return incoming.AcceptDamage()
+	}
+	return core.Errorf(core.CodeCorrupt, "the history in the snapshot is damaged: %s", damage).
+		WithHint("its current state is intact. To restore it with a hole in the audit log, add -accept-damage")
+}
+
+// checkFormatOf refuses a file that a member could not open.
+func (s *Store) checkFormatOf(incoming *fsm.Incoming) error {
+	format, err := incoming.Format()
+	if err != nil || format < fsm.FormatPacked {
+		return err
+	}
+	return s.checkPackedFormat()
+}
+
+// receive writes the state of a snapshot file to path, and checks its digest.
+func receive(ctx context.Context, r io.Reader, path string) (*fsm.Incoming, core.Digest, error) {
 	in := bufio.NewReaderSize(r, maxHeaderBytes)
 	var info SnapshotInfo
 	magic := make([]byte, len(snapshotMagic))
@@ -147,7 +225,7 @@ func (s *Store) receive(ctx context.Context, r io.Reader) (*fsm.Incoming, core.D
 	if err != nil || json.Unmarshal(header, &info) != nil || info.Bytes <= 0 {
 		return nil, "", core.Errorf(core.CodeCorrupt, "the snapshot's header is damaged")
 	}
-	incoming, err := s.machine.NewIncoming("restore")
+	incoming, err := fsm.NewIncoming(path)
 	if err != nil {
 		return nil, "", fmt.Errorf("restore: %w", err)
 	}
@@ -166,9 +244,6 @@ func (s *Store) receive(ctx context.Context, r io.Reader) (*fsm.Incoming, core.D
 		err := core.Errorf(core.CodeCorrupt,
 			"the snapshot is damaged: its content has the digest %s, but its last line has %.80q", digest, trailer)
 		return nil, "", errors.Join(err, incoming.Abort())
-	}
-	if err := incoming.Verify(); err != nil {
-		return nil, "", err
 	}
 	return incoming, digest, nil
 }

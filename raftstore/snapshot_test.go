@@ -208,10 +208,9 @@ func TestCrashBetweenInstallAndLog(t *testing.T) {
 		write(t, s, fmt.Sprint(i), "x")
 	}
 	snapshot, _ := takeSnapshot(t, s)
-	incoming, _, err := s.receive(t.Context(), bytes.NewReader(snapshot))
-	if err != nil {
-		t.Fatal(err)
-	}
+	incoming, _, err := receive(t.Context(), bytes.NewReader(snapshot), s.dir.file(stateFile+".restore"))
+	failOn(t, err)
+	failOn(t, incoming.Verify())
 	configuration, position, err := s.machine.Configuration()
 	if err != nil {
 		t.Fatal(err)

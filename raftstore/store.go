@@ -32,6 +32,8 @@ type Store struct {
 	election  election
 	installs  installs // watch's alone
 	laggards  laggards
+	scrubber  scrubber
+	repairMu  sync.Mutex // repairs from snapshots share one file
 
 	stopping context.Context // ends with Close or a failure
 	stop     context.CancelCauseFunc
@@ -90,6 +92,7 @@ func (s *Store) openFiles() (alone bool, err error) {
 	if !s.dir.has(stateFile) && s.dir.has(raftDir+"/"+metaFile) {
 		s.config.Logger.Warn("the state file is missing, rebuilding it from the log", "file", s.dir.file(stateFile))
 	}
+	s.dir.removeLeftovers()
 	options := s.config.FSM
 	options.AfterFunc, options.Failed, options.Stall = time.AfterFunc, s.fail, s.config.DiskStall
 	s.machine, err = fsm.Open(s.dir.file(stateFile), options)
@@ -110,7 +113,7 @@ func (s *Store) openFiles() (alone bool, err error) {
 		_, before := s.machine.Durable()
 		return before.RaftIndex
 	}
-	s.adapter = &adapter{machine: s.machine, fail: s.fail}
+	s.adapter = &adapter{machine: s.machine, fail: s.fail, sources: s.sourcesOf}
 	s.transport = s.config.Transport
 	if s.transport == nil {
 		_, s.transport = raft.NewInmemTransport(raft.ServerAddress(s.config.Node))
@@ -199,6 +202,7 @@ func (s *Store) start() (err error) {
 	}
 	s.work.Go(func() { s.followLeadership(notify) })
 	s.work.Go(s.group)
+	s.work.Go(s.runScrubber)
 	if s.config.Forward != nil {
 		s.work.Go(s.watch)
 		s.work.Go(s.watchElections)

@@ -23,11 +23,7 @@ const (
 )
 
 func (s *Store) watch() {
-	every := s.config.watchEvery
-	if every == 0 {
-		every = watchEvery
-	}
-	ticker := time.NewTicker(every)
+	ticker := time.NewTicker(s.config.watchEvery)
 	defer ticker.Stop()
 	for {
 		select {

@@ -9,6 +9,7 @@
 //	index    = milliseconds until the deadline (4; 0: none)
 //	progress, ping = nothing
 //	compare  = core.TreeHead as JSON
+//	records  = first (8) last (8)
 //
 // A response has the id of its request, and a kind that determines its payload. If a connection breaks, the outcome of
 // a sent request is unknown (CodeTimeout). An unsent one is CodeUnavailable.

@@ -227,6 +227,11 @@ func (s *session) handle(ctx context.Context, f frame) (kind byte, payload []byt
 		if err == nil {
 			return kindHead, payload
 		}
+	case kindRecords:
+		payload, err = s.records(ctx, f.payload)
+		if err == nil {
+			return kindRaw, payload
+		}
 	default:
 		err = core.Errorf(core.CodeUnsupported, "a request of kind %d, which this instard does not know", f.kind).
 			WithHint("all nodes of a cluster should run the same version of instard")

@@ -17,6 +17,7 @@ const (
 	kindIndex    byte = 3
 	kindProgress byte = 4
 	kindCompare  byte = 5
+	kindRecords  byte = 6
 
 	kindPong    byte = 65
 	kindReceipt byte = 66 // receipt
@@ -24,6 +25,7 @@ const (
 	kindReport  byte = 68 // Progress as JSON
 	kindHead    byte = 69 // core.TreeHead as JSON
 	kindError   byte = 70 // failure as JSON
+	kindRaw     byte = 71 // any number of: length (uvarint), record
 )
 
 const (

@@ -244,7 +244,8 @@ func (b *batch) write(raw []byte) (Outcome, error) {
 		b.into.remember(id, seq)
 	}
 	b.position.Seq, b.position.Time = seq, b.scan.Time
-	return Outcome{Receipt: core.Receipt{Origin: b.origin, Seq: seq, LeafHash: leaf}}, b.forget(seq)
+	b.forget(seq)
+	return Outcome{Receipt: core.Receipt{Origin: b.origin, Seq: seq, LeafHash: leaf}}, nil
 }
 
 func (b *batch) operation(seq uint64, op *audit.OpView) error {
@@ -274,17 +275,29 @@ func (b *batch) operation(seq uint64, op *audit.OpView) error {
 
 // forget deletes the request id that leaves the window with record seq. It depends only on the log, so every node
 // deletes the same id at the same record.
-func (b *batch) forget(seq uint64) error {
+func (b *batch) forget(seq uint64) {
 	if seq <= b.position.Window {
-		return nil
+		return
 	}
 	old := seq - b.position.Window
-	var view audit.View
-	if err := view.Scan(b.view.record(old)); err != nil {
-		return damaged("record %d: %w", old, err)
+	if id := b.requestOf(old); len(id) > 0 && b.request(id) == old {
+		b.into.remember(id, 0)
 	}
-	if len(view.RequestID) > 0 && b.request(view.RequestID) == old {
-		b.into.remember(view.RequestID, 0)
+}
+
+// requestOf returns the request id of a record in the window. Damage to the record must not stop the machine, nor make
+// it differ from the others, so the index is searched then.
+func (b *batch) requestOf(seq uint64) []byte {
+	var scan audit.View
+	if record, err := b.view.record(seq); err == nil && scan.Scan(record.raw) == nil {
+		return scan.RequestID
+	}
+
+	c, want := b.view.tx.Bucket(bucketRequests).Cursor(), seqKey(seq)
+	for id, value := c.First(); id != nil; id, value = c.Next() {
+		if bytes.Equal(value, want) {
+			return id
+		}
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 //	state
 //	├── state          → position (sealed): format, raft index and term, sequence number, time, root, …
 //	├── identity       → Identity as JSON (sealed)
+//	├── holes          → damaged records whose loss an operator has accepted, as JSON (sealed)
 //	└── configuration  → the cluster's members as Raft encodes them (sealed)
 //	records
 //	└── seq            → the record, verbatim
@@ -26,6 +27,11 @@ import (
 //	└── kind 0 id 0 seq → pointer: what record seq made of it; a zero length means deleted
 //	requests
 //	└── request id     → seq of the record that it made; only of the last position.Window records
+//	blocks             (only in format 2)
+//	└── span (sealed)  → a bucket with one block: the 1,024 records of that span, compressed (blocks.go)
+//
+// Of a packed span, records and tree have only the records of current objects, and tree also its last entry. history
+// has only the last version of each object (pack.go).
 //
 // A pointer locates the bytes of an object's value in a record. Values are stored only in records, so an object always
 // matches the log.
@@ -36,12 +42,15 @@ var (
 	bucketObjects  = []byte("objects")
 	bucketHistory  = []byte("history")
 	bucketRequests = []byte("requests")
+	bucketBlocks   = []byte("blocks")
 
 	buckets = [][]byte{bucketState, bucketRecords, bucketTree, bucketObjects, bucketHistory, bucketRequests}
 
 	keyPosition      = []byte("state")
 	keyIdentity      = []byte("identity")
 	keyConfiguration = []byte("configuration")
+	keyHoles         = []byte("holes")
+	keyBlock         = []byte("block")
 )
 
 const hashSize = 32
@@ -83,6 +92,14 @@ const (
 	historySize = 16
 	objectSize  = 24
 )
+
+// currentSeq returns what an operation's IfSeq must be after this version.
+func (p pointer) currentSeq() uint64 {
+	if p.length == 0 {
+		return 0
+	}
+	return p.seq
+}
 
 func (p pointer) history() []byte {
 	b := make([]byte, 0, historySize)

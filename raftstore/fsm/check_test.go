@@ -76,6 +76,7 @@ func TestQuickVerification(t *testing.T) {
 		}
 		apply(t, m, group(uint64(2+i), records...))
 	}
+	apply(t, m, group(2+total, encode(t, 1, "", del("object-000007!", core.AnySeq))))
 	shut(t, m)
 
 	garble(t, path, []byte("value of object-000007!"))
@@ -130,7 +131,7 @@ func TestVerifyFindsWhatNoRecordExplains(t *testing.T) {
 				return err
 			}
 			p.Seq--
-			return tx.Bucket(bucketState).Put(keyPosition, p.encode())
+			return tx.Bucket(bucketState).Put(keyPosition, p.encode(Format))
 		},
 	} {
 		path := filepath.Join(t.TempDir(), "state.db")
@@ -154,9 +155,9 @@ func TestNewerFormat(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	m := openAt(t, path, Options{})
 	err := m.file.Update(func(tx *bolt.Tx) error {
-		position := m.position.encode()
+		position := m.position.encode(Format)
 		position = position[:len(position)-4]
-		binary.BigEndian.PutUint32(position, Format+1)
+		binary.BigEndian.PutUint32(position, FormatPacked+1)
 		return tx.Bucket(bucketState).Put(keyPosition, seal(position))
 	})
 	if err != nil {

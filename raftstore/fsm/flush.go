@@ -52,17 +52,21 @@ func (m *Machine) Flush() error {
 	if err != nil || p == nil {
 		return err
 	}
-	patience := m.options.Stall * time.Duration(1+p.bytes/m.options.FlushBytes)
-	stop := m.after(patience, func() {
-		m.stalled.Store(true)
-		m.stop(fmt.Errorf("write %s: the disk has not answered for %s", m.path, patience))
-	})
+	stop := m.watchDisk(m.options.Stall * time.Duration(1+p.bytes/m.options.FlushBytes))
 	err = guard(m.path, func() error { return file.Update(p.write) })
 	stop()
 	if err != nil {
 		m.stop(fmt.Errorf("write %w", err))
 	}
 	return m.flushed(p)
+}
+
+// watchDisk stops the machine if a write takes too long.
+func (m *Machine) watchDisk(patience time.Duration) (stop func()) {
+	return m.after(patience, func() {
+		m.stalled.Store(true)
+		m.stop(fmt.Errorf("write %s: the disk has not answered for %s", m.path, patience))
+	})
 }
 
 // seal takes the applied changes for the file; nil: none.

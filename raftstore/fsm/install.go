@@ -45,16 +45,49 @@ func (m *Machine) WriteTo(
 	})
 }
 
+// WriteChecked is WriteTo that first checks exactly what it will copy, like Verify. begin gets the result, and can
+// refuse the copy.
+func (m *Machine) WriteChecked(
+	ctx context.Context, w io.Writer, begin func(head core.TreeHead, size int64, damage Damage) error,
+) error {
+	if err := m.Flush(); err != nil {
+		return err
+	}
+	return m.view(func(v *view) error {
+		damage, err := v.check(ctx)
+		if err != nil {
+			return err
+		}
+		copied, err := fileView(v.tx)
+		if err != nil {
+			return err
+		}
+
+		if err := begin(copied.head(), v.tx.Size(), damage); err != nil {
+			return err
+		}
+		if _, err := v.tx.WriteTo(w); err != nil {
+			return fmt.Errorf("copy %s: %w", m.path, err)
+		}
+		return nil
+	})
+}
+
 // Incoming is a new file that will replace the machine's.
 type Incoming struct {
-	path string
-	file *os.File
+	path   string
+	file   *os.File
+	damage Damage // what Mend has left
 }
 
 // NewIncoming creates a file in the directory of the machine's. Its name ends with suffix. It replaces a remaining file
 // with this name.
 func (m *Machine) NewIncoming(suffix string) (*Incoming, error) {
-	path := m.path + "." + suffix
+	return NewIncoming(m.path + "." + suffix)
+}
+
+// NewIncoming is Machine.NewIncoming for a file at any path, which is only examined.
+func NewIncoming(path string) (*Incoming, error) {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -78,12 +111,61 @@ func (in *Incoming) Abort() error { return errors.Join(in.file.Close(), os.Remov
 func (in *Incoming) Verify() error {
 	err := errors.Join(in.file.Sync(), in.file.Close())
 	if err == nil {
-		err = checkFile(in.path, 1<<62)
+		err = checkFile(in.path, true)
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(in.path))
 	}
 	return nil
+}
+
+// Mend is Verify that repairs the file like Machine.Mend, and returns the damage that is left. Only a file that is
+// broken is an error.
+func (in *Incoming) Mend(ctx context.Context, sources ...Source) (Damage, error) {
+	if err := errors.Join(in.file.Sync(), in.file.Close()); err != nil {
+		return Damage{}, errors.Join(err, in.Remove())
+	}
+	result, err := mendFile(ctx, in.path, sources...)
+	if err != nil {
+		return Damage{}, errors.Join(err, in.Remove())
+	}
+	in.damage = result.Left
+	return in.damage, nil
+}
+
+// AcceptDamage is Machine.AcceptDamage for the damage that Mend has left.
+func (in *Incoming) AcceptDamage() error {
+	if !in.damage.IsUsable() || len(in.damage.Records) == 0 {
+		return in.damage.Err()
+	}
+	in.damage = Damage{Holes: in.damage.Lost()}
+	return in.update(func(tx *bolt.Tx) error { return writeHoles(tx, in.damage.Holes) })
+}
+
+// AsSource ends writing, and calls use with the file as a Source. The file may have damaged records itself.
+func (in *Incoming) AsSource(ctx context.Context, use func(Source)) error {
+	if err := in.file.Close(); err != nil {
+		return err
+	}
+	return accessClosed(ctx, in.path, true, func(a access) error {
+		use(func(_ context.Context, r Range) (records [][]byte, err error) {
+			err = a.read(func(v *view) (err error) {
+				records, err = v.rawRecords(r)
+				return err
+			})
+			return records, err
+		})
+		return nil
+	})
+}
+
+// Format returns the format of the verified file.
+func (in *Incoming) Format() (format int, err error) {
+	err = in.read(func(v *view) error {
+		format = int(formatOf(v.tx))
+		return nil
+	})
+	return format, err
 }
 
 // Place sets the position of the verified file in Raft's log: it replaces all entries up to index.
@@ -98,7 +180,7 @@ func (in *Incoming) Place(index, term uint64, configuration []byte, configIndex 
 		if err := state.Put(keyConfiguration, seal(append([]byte(nil), configuration...))); err != nil {
 			return err
 		}
-		return state.Put(keyPosition, position.encode())
+		return state.Put(keyPosition, position.encode(formatOf(tx)))
 	})
 }
 
@@ -127,7 +209,8 @@ func (in *Incoming) Rename(identity Identity, lineage func(old core.TreeHead, la
 			return err
 		}
 		p := newPending(position)
-		b := newBatch(&view{tx: tx, layers: []*pending{p}, position: position, identity: identity}, p, tree)
+		v := &view{tx: tx, layers: []*pending{p}, position: position, identity: identity, blocks: &blockCache{}}
+		b := newBatch(v, p, tree)
 		outcome, err := b.record(raw)
 		if err := errors.Join(err, outcome.Err); err != nil {
 			return err
@@ -156,7 +239,7 @@ func (in *Incoming) Remove() error { return os.Remove(in.path) }
 // Head returns the identity and the tree head of the verified file.
 func (in *Incoming) Head() (identity Identity, head core.TreeHead, err error) {
 	err = in.read(func(v *view) error {
-		identity, head = v.identity, core.TreeHead{Origin: v.identity.Origin(), Size: v.position.Seq, Root: v.position.Root}
+		identity, head = v.identity, v.head()
 		return nil
 	})
 	return identity, head, err
@@ -179,17 +262,7 @@ func (in *Incoming) read(look func(*view) error) error {
 		if err != nil {
 			return err
 		}
-		err = db.View(func(tx *bolt.Tx) error {
-			position, err := readPosition(tx)
-			if err != nil {
-				return err
-			}
-			identity, err := readIdentity(tx)
-			if err != nil {
-				return err
-			}
-			return look(&view{tx: tx, position: position, identity: identity, limit: position.Seq})
-		})
+		err = db.View(func(tx *bolt.Tx) error { return runStep(context.Background(), tx, look) })
 		return errors.Join(err, db.Close())
 	})
 }
@@ -222,6 +295,9 @@ func (m *Machine) Install(in *Incoming) error {
 	defer m.mu.Unlock()
 	old := m.file                        // not nil, because Close needs flush
 	m.old.Go(func() { _ = old.close() }) // the file is not needed any more
+	if in.damage.Err() != nil {
+		now.file.damage.Store(&in.damage)
+	}
 	m.use(now)
 	m.epoch++
 	close(m.changed)

@@ -22,6 +22,21 @@ func (m *Machine) Each(kind core.Kind, at uint64, visit func(core.Object) error)
 	return m.view(func(v *view) error { return v.each(kind, "", at, visit) })
 }
 
+// EachCurrent visits the current objects of several kinds, all as of one record, and returns the head of the log at that
+// record. It reads no history.
+func (m *Machine) EachCurrent(kinds []core.Kind, visit func(core.Object) error) (head core.TreeHead, err error) {
+	err = m.view(func(v *view) error {
+		head = v.head()
+		for _, kind := range kinds {
+			if err := v.each(kind, "", 0, visit); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return head, err
+}
+
 func (v *view) list(kind core.Kind, prefix string, at uint64) (objects []core.Object, err error) {
 	err = v.each(kind, prefix, at, func(object core.Object) error {
 		objects = append(objects, object)
@@ -45,10 +60,16 @@ func (v *view) each(kind core.Kind, prefix string, at uint64, visit func(core.Ob
 	for _, layer := range v.layers {
 		layer.collect(string(kind), prefix, limit, l.newer)
 	}
+	isCurrent := limit == v.limit
+	if !isCurrent && v.isInsideBlock(at) {
+		if err := v.collectFromBlock(string(kind), prefix, at, l.newer); err != nil {
+			return err
+		}
+	}
 	l.ids = sortedKeys(l.newer)
 	first := objectKey(string(kind), prefix)
 	var err error
-	if at == 0 {
+	if isCurrent {
 		err = listNow(v.tx, first, l.file)
 	} else {
 		err = listThen(v.tx, first, at, l.file)

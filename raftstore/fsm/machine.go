@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -23,9 +24,12 @@ type Options struct {
 	// Window replaces DefaultWindow in a new file. It must be the same on all nodes of a cluster.
 	Window uint64
 	// VerifyBytes is the maximum file size for which Open verifies every record. For larger files, it verifies the
-	// structure and the newest records, and the caller can use Verify. Default 64 MiB, which needs less than half a
-	// second.
+	// structure, the current objects and the newest records, and the caller can use Verify. Default 64 MiB, which needs
+	// less than half a second.
 	VerifyBytes int64
+	// OpenDamaged lets Open correct damaged indexes, and accept damaged records. Reads of those fail until Mend has
+	// repaired them.
+	OpenDamaged bool
 
 	// AfterFunc is time.AfterFunc. It determines only when the file is written, and when a write takes too long. Without
 	// it, the file is written at FlushBytes, by Flush, and by Close.
@@ -72,6 +76,7 @@ type Machine struct {
 	path    string
 	options Options
 
+	upkeep   sync.Mutex // held while the file is mended, packed or compacted; locked before flush
 	flush    sync.Mutex // held while the file is written or replaced; locked before applying
 	applying sync.Mutex // held while a batch is applied; locked before mu
 	tree     audit.Frontier
@@ -90,6 +95,7 @@ type Machine struct {
 	failure       error         // after it, nothing is applied
 
 	wake, urgent chan struct{} // requests for a flush, and for an immediate one
+	suspicion    chan struct{} // see Suspicion
 	failed       chan struct{} // closed after the failure
 	stalled      atomic.Bool   // a write to the file hangs
 	closing      chan struct{} // closed by Close
@@ -102,6 +108,20 @@ type Machine struct {
 type file struct {
 	*bolt.DB
 	readers sync.WaitGroup // no additions after Machine.file has changed
+
+	plain      *os.File // bbolt's own descriptor, because the path may lead to another file by now
+	blocks     blockCache
+	damage     atomic.Pointer[Damage] // what the last check has left; never nil
+	nextToPack uint64                 // the first span that Pack has not tried; guarded by Machine.upkeep
+}
+
+// open opens a file for bbolt, and remembers the first one.
+func (f *file) open(path string, flag int, mode os.FileMode) (*os.File, error) {
+	plain, err := os.OpenFile(path, flag, mode)
+	if f.plain == nil {
+		f.plain = plain
+	}
+	return plain, err
 }
 
 // close waits for the readers.
@@ -117,9 +137,11 @@ func Open(path string, options Options) (*Machine, error) {
 	m := &Machine{
 		path: path, options: options, changed: make(chan struct{}), room: make(chan struct{}),
 		wake: make(chan struct{}, 1), urgent: make(chan struct{}, 1), failed: make(chan struct{}),
-		closing: make(chan struct{}), flusherEnded: make(chan struct{}),
+		closing: make(chan struct{}), flusherEnded: make(chan struct{}), suspicion: make(chan struct{}, 1),
 	}
-	switch _, err := os.Stat(path); {
+	_ = os.Remove(path + compactSuffix) // exists only after a crash
+	var mended Mended
+	switch info, err := os.Stat(path); {
 	case errors.Is(err, fs.ErrNotExist):
 		if err := create(path, options.Window); err != nil {
 			return nil, fmt.Errorf("create %s: %w", path, err)
@@ -127,13 +149,20 @@ func Open(path string, options Options) (*Machine, error) {
 	case err != nil:
 		return nil, err
 	default:
-		if err := checkFile(path, options.VerifyBytes); err != nil {
+		err := checkFile(path, info.Size() <= options.VerifyBytes)
+		if options.OpenDamaged && core.CodeOf(err) == core.CodeCorrupt {
+			mended, err = mendFile(context.Background(), path)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}
 	now, err := openFile(path)
 	if err != nil {
 		return nil, err
+	}
+	if mended.Found.Err() != nil {
+		now.file.damage.Store(&mended.Left)
 	}
 	m.use(now)
 	go m.runFlusher()
@@ -158,7 +187,7 @@ func create(path string, window uint64) error {
 			}
 		}
 		empty := Position{Window: window, Root: audit.EmptyRoot()}
-		return tx.Bucket(bucketState).Put(keyPosition, empty.encode())
+		return tx.Bucket(bucketState).Put(keyPosition, empty.encode(Format))
 	})
 	if err := errors.Join(err, db.Close()); err != nil {
 		return err
@@ -183,12 +212,13 @@ func openFile(path string) (*opened, error) {
 	if err := unix.Getrlimit(unix.RLIMIT_AS, &addresses); err != nil {
 		return nil, fmt.Errorf("read the limit of address space: %w", err)
 	}
-	o := &opened{}
+	o := &opened{file: &file{}}
 	err := guard(path, func() error {
 		db, err := bolt.Open(path, 0o600, &bolt.Options{
 			// The list of free pages is computed at each start, so that it need neither be written nor trusted.
 			NoFreelistSync: true, FreelistType: bolt.FreelistMapType,
 			InitialMmapSize: mapSize(size, addresses.Cur), Timeout: lockPatience, NoStatistics: true,
+			OpenFile: o.file.open,
 		})
 		if err != nil {
 			return fmt.Errorf("open: %w", err)
@@ -197,7 +227,7 @@ func openFile(path string) (*opened, error) {
 		if err := db.View(o.load); err != nil {
 			return errors.Join(err, db.Close())
 		}
-		o.file = &file{DB: db}
+		o.file.DB = db
 		return nil
 	})
 	return o, err
@@ -212,6 +242,7 @@ func (o *opened) load(tx *bolt.Tx) (err error) {
 	if err != nil {
 		return err
 	}
+	o.file.damage.Store(&Damage{Holes: readHoles(tx)})
 	nodes := func(level uint, index uint64) (core.Hash, error) { return treeNode(tx, level, index) }
 	o.tree, err = audit.FrontierAt(nodes, o.position.Seq)
 	return err

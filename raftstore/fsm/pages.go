@@ -8,6 +8,9 @@ import (
 	"hash/fnv"
 	"io"
 	"os"
+	"syscall"
+
+	bolt "go.etcd.io/bbolt"
 )
 
 // The format of a bbolt file, version 2. Numbers have the byte order of the machine.
@@ -51,10 +54,28 @@ func checkPages(path string) error {
 	return errors.Join(p.check(), file.Close())
 }
 
+// checkPages checks the pages of a read transaction, which bbolt does not change while it is open.
+func (f *file) checkPages(tx *bolt.Tx) error {
+	p := &pages{file: f.plain}
+	if err := p.readMeta(); err != nil {
+		return err
+	}
+	p.root, p.end = uint64(tx.Cursor().Bucket().Root()), uint64(tx.Size())/p.size
+	err := p.walk()
+	if errors.Is(err, syscall.EIO) {
+		return damaged("%w", err)
+	}
+	return err
+}
+
 func (p *pages) check() error {
 	if err := p.readMeta(); err != nil {
 		return err
 	}
+	return p.walk()
+}
+
+func (p *pages) walk() error {
 	info, err := p.file.Stat()
 	if err != nil {
 		return err
@@ -195,7 +216,7 @@ func (p *pages) tree(id uint64, low, high []byte, depth int) error {
 }
 
 func (p *pages) content(pg *page, low, high []byte, depth int) error {
-	var keys [][]byte
+	keys := make([][]byte, 0, pg.count)
 	for i := range pg.count {
 		key, _, _, err := pg.key(i)
 		if err != nil {

@@ -158,7 +158,7 @@ func (p *pending) write(tx *bolt.Tx) error {
 			return err
 		}
 	}
-	return state.Put(keyPosition, p.position.encode())
+	return state.Put(keyPosition, p.position.encode(formatOf(tx)))
 }
 
 // sequentialFill is the fill rate for buckets that grow only at their end.

@@ -10,8 +10,35 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// Format is the version of the file's format. A machine refuses any other.
-const Format = 1
+// The versions of the file's format. A machine refuses any other.
+const (
+	// Format is that of a new file.
+	Format = 1
+	// FormatPacked is that of a file since its first block or hole.
+	FormatPacked = 2
+)
+
+func formatOf(tx *bolt.Tx) uint32 {
+	if tx.Bucket(bucketBlocks) != nil {
+		return FormatPacked
+	}
+	return Format
+}
+
+// raiseFormat changes the file to FormatPacked, so that an older version refuses it instead of calling it damaged.
+func raiseFormat(tx *bolt.Tx) error {
+	if formatOf(tx) == FormatPacked {
+		return nil
+	}
+	position, err := readPosition(tx)
+	if err != nil {
+		return err
+	}
+	if _, err := tx.CreateBucket(bucketBlocks); err != nil {
+		return err
+	}
+	return tx.Bucket(bucketState).Put(keyPosition, position.encode(FormatPacked))
+}
 
 // DefaultWindow is the number of records for which a request id is remembered.
 const DefaultWindow = 1 << 17
@@ -31,8 +58,11 @@ type Position struct {
 
 const positionSize = 4 + 8*8 + hashSize
 
-func (p *Position) encode() []byte {
-	b := binary.BigEndian.AppendUint32(make([]byte, 0, positionSize+4), Format)
+// remembers reports whether the request id of a record is still known.
+func (p *Position) remembers(seq uint64) bool { return seq+p.Window > p.Seq }
+
+func (p *Position) encode(format uint32) []byte {
+	b := binary.BigEndian.AppendUint32(make([]byte, 0, positionSize+4), format)
 	for _, n := range []uint64{
 		p.RaftIndex, p.RaftTerm, p.ConfigIndex, p.Installed, p.Seq, uint64(p.Time), p.Objects, p.Window,
 	} {
@@ -47,9 +77,9 @@ func decodePosition(sealed []byte) (Position, error) {
 	if !ok || len(b) < 4 {
 		return Position{}, damaged("bucket state: the position's checksum is wrong")
 	}
-	if format := binary.BigEndian.Uint32(b); format != Format {
+	if format := binary.BigEndian.Uint32(b); format != Format && format != FormatPacked {
 		return Position{}, core.Errorf(core.CodeUnsupported, "the state is in format %d, this instard reads format %d",
-			format, Format).
+			format, FormatPacked).
 			WithHint("run the version of instard that wrote it, or a newer one")
 	}
 	if len(b) != positionSize {

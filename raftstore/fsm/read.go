@@ -2,7 +2,7 @@ package fsm
 
 import (
 	"bytes"
-	"encoding/binary"
+	"fmt"
 	"strconv"
 
 	bolt "go.etcd.io/bbolt"
@@ -46,7 +46,7 @@ func (v *view) find(kind, id string, at uint64) (pointer, error) {
 	if p, ok := v.newest(kind, id, at); ok {
 		return p, nil
 	}
-	return version(v.tx.Bucket(bucketHistory).Cursor(), objectKey(kind, id), at)
+	return v.fileVersion(objectKey(kind, id), at)
 }
 
 // fileObject returns an object of the file; length 0: none.
@@ -90,11 +90,16 @@ func version(c *bolt.Cursor, object []byte, at uint64) (pointer, error) {
 }
 
 func (v *view) object(kind core.Kind, id string, p pointer) (core.Object, error) {
-	value, ok := v.value(p)
-	if !ok {
+	record, err := v.record(p.seq)
+	if err != nil {
+		return core.Object{}, fmt.Errorf("object %s/%s: %w", kind, id, err)
+	}
+	end := uint64(p.offset) + uint64(p.length)
+	if end > uint64(len(record.raw)) {
 		return core.Object{}, damaged("object %s/%s points outside of record %d", kind, id, p.seq)
 	}
-	return core.Object{Kind: kind, ID: id, Seq: p.seq, Created: p.created, Value: bytes.Clone(value)}, nil
+	value := bytes.Clone(record.raw[p.offset:end])
+	return core.Object{Kind: kind, ID: id, Seq: p.seq, Created: p.created, Value: value}, nil
 }
 
 // Record returns one record.
@@ -102,17 +107,34 @@ func (m *Machine) Record(seq uint64) (core.Record, error) {
 	var record core.Record
 	err := m.view(func(v *view) error {
 		if seq == 0 || seq > v.position.Seq {
-			return core.Errorf(core.CodeNotFound, "record %d does not exist, the log has %d", seq, v.position.Seq)
-		}
-		raw := v.record(seq)
-		if raw == nil {
-			return damaged("record %d is missing", seq)
+			return v.errNoRecord(seq)
 		}
 		var err error
-		record, err = audit.DecodeRecord(seq, bytes.Clone(raw))
+		record, err = v.decode(seq)
 		return err
 	})
 	return record, err
+}
+
+func (v *view) errNoRecord(seq uint64) error {
+	return core.Errorf(core.CodeNotFound, "record %d does not exist, the log has %d", seq, v.position.Seq)
+}
+
+func (v *view) decode(seq uint64) (core.Record, error) {
+	record, err := v.record(seq)
+	if err != nil {
+		return core.Record{}, err
+	}
+	raw := bytes.Clone(record.raw)
+	if record.leaf == nil {
+		return audit.DecodeRecord(seq, raw)
+	}
+
+	txn, err := audit.Decode(raw)
+	if err != nil {
+		return core.Record{}, fmt.Errorf("record %d: %w", seq, err)
+	}
+	return core.Record{Seq: seq, Txn: txn, LeafHash: core.Hash(record.leaf), Raw: raw}, nil
 }
 
 // Records returns up to limit records after the given one, with about maxBytes at most. The epoch changes when an
@@ -120,46 +142,26 @@ func (m *Machine) Record(seq uint64) (core.Record, error) {
 func (m *Machine) Records(after uint64, limit, maxBytes int) (records []core.Record, epoch uint64, err error) {
 	err = m.view(func(v *view) error {
 		epoch = v.epoch
-		next := v.walk(after)
 		for seq, size := after+1, 0; seq <= v.position.Seq && len(records) < limit && size < maxBytes; seq++ {
-			raw := next()
-			if raw == nil {
-				return damaged("record %d is missing", seq)
+			record, err := v.decode(seq)
+			if err != nil && len(records) > 0 {
+				break // the next call reports it
 			}
-			record, err := audit.DecodeRecord(seq, bytes.Clone(raw))
 			if err != nil {
 				return err
 			}
 			records = append(records, record)
-			size += len(raw)
+			size += len(record.Raw)
 		}
 		return nil
 	})
 	return records, epoch, err
 }
 
-// walk returns the next record with every call, after the given one; nil for a missing one.
-func (v *view) walk(after uint64) func() []byte {
-	c := v.tx.Bucket(bucketRecords).Cursor()
-	key, raw := c.Seek(seqKey(after + 1))
-	return func() []byte {
-		after++
-		if key == nil {
-			return v.record(after)
-		}
-		found := raw
-		if binary.BigEndian.Uint64(key) != after {
-			found = nil
-		}
-		key, raw = c.Next()
-		return found
-	}
-}
-
 // Tree calls read with a reader of tree nodes and the head of the tree.
 func (m *Machine) Tree(read func(nodes audit.Nodes, head core.TreeHead) error) error {
 	return m.view(func(v *view) error {
-		return read(v.node, core.TreeHead{Origin: v.identity.Origin(), Size: v.position.Seq, Root: v.position.Root})
+		return read(v.node, v.head())
 	})
 }
 

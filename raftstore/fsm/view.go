@@ -1,9 +1,13 @@
 package fsm
 
 import (
+	"bytes"
+	"encoding/binary"
+
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/audit"
 )
 
 // view is the state at one record: the file at one moment, and the changes that it does not have yet. These layers can
@@ -16,7 +20,12 @@ type view struct {
 	epoch    uint64
 	limit    uint64 // later records are ignored: position.Seq, except for Apply
 
-	done func() // nil in a view of a file that does not belong to a machine
+	file      *file         // nil in a view of a transaction alone
+	suspicion chan struct{} // likewise
+	blocks    *blockCache
+
+	records, leaves seqCursor
+	large           map[uint64]storedRecord // that were verified, because each may have many objects
 }
 
 // acquire returns a view. The caller must release it.
@@ -34,7 +43,8 @@ func (m *Machine) acquire() (*view, error) {
 	}
 	m.file.readers.Add(1)
 	v := &view{
-		tx: tx, position: m.position, identity: m.identity, epoch: m.epoch, limit: m.position.Seq, done: m.file.readers.Done,
+		tx: tx, position: m.position, identity: m.identity, epoch: m.epoch, limit: m.position.Seq,
+		file: m.file, suspicion: m.suspicion, blocks: &m.file.blocks,
 	}
 	for _, layer := range []*pending{m.growing, m.flushing} {
 		if layer != nil {
@@ -46,7 +56,7 @@ func (m *Machine) acquire() (*view, error) {
 
 func (v *view) release() {
 	_ = v.tx.Rollback() // a read transaction cannot lose anything
-	v.done()
+	v.file.readers.Done()
 }
 
 // view calls read with the current state.
@@ -63,17 +73,85 @@ func (m *Machine) view(read func(v *view) error) error {
 	return err
 }
 
-// record returns the stored bytes of record seq; nil if it is missing. They are valid until the view is released.
-func (v *view) record(seq uint64) []byte {
-	for _, layer := range v.layers {
-		if raw, _ := layer.record(seq); raw != nil {
-			return raw
-		}
-	}
-	return v.tx.Bucket(bucketRecords).Get(seqKey(seq))
+func (v *view) head() core.TreeHead {
+	return core.TreeHead{Origin: v.identity.Origin(), Size: v.position.Seq, Root: v.position.Root}
 }
 
-// leaf returns the tree nodes that record seq has completed.
+// seqCursor reads a bucket whose keys are sequence numbers. Consecutive reads need no search.
+type seqCursor struct {
+	cursor *bolt.Cursor
+	at     uint64 // the key of the cursor; 0: unknown
+}
+
+func (c *seqCursor) get(tx *bolt.Tx, bucket []byte, seq uint64) []byte {
+	if c.cursor == nil {
+		c.cursor = tx.Bucket(bucket).Cursor()
+	}
+	var key, value []byte
+	if c.at != 0 && c.at+1 == seq {
+		key, value = c.cursor.Next()
+	} else {
+		key, value = c.cursor.Seek(seqKey(seq))
+	}
+
+	if len(key) != 8 || binary.BigEndian.Uint64(key) != seq {
+		c.at = 0
+		return nil
+	}
+	c.at = seq
+	return value
+}
+
+// storedRecord has the bytes of an intact record. They are valid until the view is released.
+type storedRecord struct {
+	raw  []byte
+	leaf []byte // begins with its hash; nil in a block, which has a checksum instead
+}
+
+// record returns record seq. It never returns damaged bytes.
+func (v *view) record(seq uint64) (storedRecord, error) {
+	for _, layer := range v.layers {
+		if raw, hashes := layer.record(seq); raw != nil {
+			return storedRecord{raw, hashes}, nil
+		}
+	}
+
+	b := v.blocks.get(spanOf(seq))
+	if b == nil {
+		if record := v.fileRecord(seq); record.raw != nil {
+			return record, nil
+		}
+		var err error
+		if b, err = v.block(seq); err != nil {
+			return storedRecord{}, err
+		}
+	}
+	return storedRecord{raw: b.records[(seq-1)%spanRecords]}, nil
+}
+
+// largeRecordBytes is the size from which a view verifies a record only once.
+const largeRecordBytes = 4 << 10
+
+// fileRecord returns an unpacked record of the file; zero if it is missing, or does not have its hash.
+func (v *view) fileRecord(seq uint64) storedRecord {
+	if record, ok := v.large[seq]; ok {
+		return record
+	}
+	record := storedRecord{v.records.get(v.tx, bucketRecords, seq), v.leaves.get(v.tx, bucketTree, seq)}
+	if hash := audit.LeafHash(record.raw); !bytes.HasPrefix(record.leaf, hash[:]) {
+		return storedRecord{}
+	}
+
+	if len(record.raw) >= largeRecordBytes {
+		if v.large == nil {
+			v.large = map[uint64]storedRecord{}
+		}
+		v.large[seq] = record
+	}
+	return record
+}
+
+// leaf returns the tree nodes that record seq has completed; nil if packing has removed them.
 func (v *view) leaf(seq uint64) []byte {
 	for _, layer := range v.layers {
 		if _, hashes := layer.record(seq); hashes != nil {
@@ -85,7 +163,16 @@ func (v *view) leaf(seq uint64) []byte {
 
 // node implements audit.Nodes.
 func (v *view) node(level uint, index uint64) (core.Hash, error) {
-	return cutNode(v.leaf((index+1)<<level), level, index)
+	seq := (index + 1) << level
+	hashes := v.leaf(seq)
+	if hashes == nil {
+		b, err := v.block(seq)
+		if err != nil {
+			return core.Hash{}, err
+		}
+		hashes = b.nodes()[(seq-1)%spanRecords]
+	}
+	return cutNode(hashes, level, index)
 }
 
 // newest returns the latest version of the object up to at, and whether it is in a layer.
@@ -96,16 +183,6 @@ func (v *view) newest(kind, id string, at uint64) (pointer, bool) {
 		}
 	}
 	return pointer{}, false
-}
-
-// value returns the bytes of a pointer. They are valid until the view is released.
-func (v *view) value(p pointer) ([]byte, bool) {
-	raw := v.record(p.seq)
-	end := uint64(p.offset) + uint64(p.length)
-	if end > uint64(len(raw)) {
-		return nil, false
-	}
-	return raw[p.offset:end], true
 }
 
 // now returns the current version of an object; length 0: none.
