@@ -42,16 +42,32 @@ func (t *typedTable[T]) Decode(op *core.Op) (value T, ok bool) {
 	return value, json.Unmarshal(op.Value, &value) == nil
 }
 
+type readRecord = func(context.Context, uint64) (core.Record, error)
+
+// skippingDamage reads the next intact one of the first n records in place of a damaged one. Otherwise a search would
+// fail at a hole that is far from its result.
+func skippingDamage(read readRecord, n uint64) readRecord {
+	return func(ctx context.Context, seq uint64) (core.Record, error) {
+		for ; ; seq++ {
+			record, err := read(ctx, seq)
+			if core.CodeOf(err) != core.CodeCorrupt || seq >= n {
+				return record, err
+			}
+		}
+	}
+}
+
 // RecordsUntil returns how many of the first n records of a log are not after a time.
 //
 // The times of records never decrease. So after a clock that was ahead, the last records all have one time, and their
 // clocks tell them apart.
 func RecordsUntil(
-	ctx context.Context, read func(context.Context, uint64) (core.Record, error), n uint64, until time.Time,
+	ctx context.Context, read readRecord, n uint64, until time.Time,
 ) (count uint64, failed error) {
 	if n == 0 {
 		return 0, nil
 	}
+	read = skippingDamage(read, n)
 	last, failed := read(ctx, n)
 	countBefore := func(isLater func(core.Meta) bool) uint64 {
 		return uint64(sort.Search(int(n), func(i int) bool {
@@ -81,6 +97,11 @@ func (s *State) SeqAt(ctx context.Context, at time.Time) (uint64, error) {
 	after, failed := RecordsUntil(ctx, s.Record, s.source.Seq(), at)
 	if failed != nil {
 		return 0, fmt.Errorf("find the record of %s: %w", at.Format(time.RFC3339), failed)
+	}
+	if after < s.source.Seq() { // if a hole follows, it may have the wanted record
+		if _, err := s.Record(ctx, after+1); err != nil {
+			return 0, fmt.Errorf("find the record of %s: %w", at.Format(time.RFC3339), err)
+		}
 	}
 	if after == 0 {
 		return 0, core.Errorf(core.CodeNotFound, "%s is before the first record of this cluster", at.Format(time.RFC3339))

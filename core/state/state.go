@@ -63,12 +63,8 @@ func (s *State) Run(ctx context.Context) error {
 
 // follow loads the current objects and applies changes, until ctx ends or a restore replaces the log.
 func (s *State) follow(ctx context.Context) error {
-	at := s.source.Seq()
-	feed := s.source.Changes(ctx, at) // before load, so that it ends if a restore replaces the log meanwhile
-	if err := s.load(ctx, at); err != nil {
-		if s.source.Seq() < at {
-			return fmt.Errorf("%w while it was loaded: %w", core.ErrReplaced, err)
-		}
+	feed, err := s.loadCurrent(ctx)
+	if err != nil {
 		return err
 	}
 	for rec, err := range feed {
@@ -130,55 +126,6 @@ func (s *State) applied() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.seq
-}
-
-// load replaces all objects with those as of sequence number at.
-func (s *State) load(ctx context.Context, at uint64) error {
-	before := s.View().all
-	next := newObjects(s.cache).draft()
-	var dirty []Change
-	for kind := range registered {
-		if at == 0 {
-			break // an empty store; 0 would mean "now" to List
-		}
-		err := s.each(ctx, kind, at, func(o core.Object) error {
-			e, err := decode(kind, o.ID, o.Seq, o.Value)
-			if err != nil {
-				return err
-			}
-			e.created = o.Created
-			if cachedKinds[kind] {
-				e.value = nil
-			}
-			next.put(kind, e)
-			dirty = append(dirty, Change{Kind: kind, ID: o.ID, Seq: o.Seq})
-			return nil
-		})
-		if err != nil {
-			return fmt.Errorf("load every %s: %w", kind, err)
-		}
-	}
-	for i := range dirty { // only now, because the service of a route status is that of its route
-		dirty[i].Service = next.serviceOf(next.get(dirty[i].Kind, dirty[i].ID))
-	}
-	s.commit(next, at, append(before.removedIn(next, at), dirty...))
-	s.loadOnce.Do(func() { close(s.loaded) })
-	return nil
-}
-
-// each visits the objects of a kind, one at a time if the source supports it, because all configs together may need too
-// much memory.
-func (s *State) each(ctx context.Context, kind core.Kind, at uint64, visit func(core.Object) error) error {
-	if source, ok := s.source.(interface {
-		Each(ctx context.Context, kind core.Kind, at uint64, visit func(core.Object) error) error
-	}); ok {
-		return source.Each(ctx, kind, at, visit)
-	}
-	stored, err := s.source.List(ctx, kind, "", at)
-	for i := 0; err == nil && i < len(stored); i++ {
-		err = visit(stored[i])
-	}
-	return err
 }
 
 // removedIn returns a change for every object that next lacks, or has with another service.
