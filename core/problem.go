@@ -174,6 +174,7 @@ const (
 	ProblemUnguarded       ProblemCode = "unguarded"
 	ProblemDriver          ProblemCode = "driver"
 	ProblemDiskFull        ProblemCode = "disk_full"
+	ProblemStoreDamaged    ProblemCode = "store_damaged"
 	ProblemMemoryLow       ProblemCode = "memory_low"
 	ProblemMachine         ProblemCode = "machine"
 	ProblemImbalance       ProblemCode = "imbalance"

@@ -224,6 +224,8 @@ type Manifest struct {
 	Missing []MissingArtifact `json:"missing,omitempty"`
 	// Secrets are the keys of secrets, encrypted for the owner of the recovery key; nil: there are no secrets.
 	Secrets *SnapshotSecrets `json:"secrets,omitempty"`
+	// Damage is what the check of the state has found. Before level 14, there was no such check.
+	Damage StoreDamage `json:"damage,omitzero"`
 }
 
 // HasVolumes reports whether the snapshot contains data of volumes. That data is not encrypted.

@@ -72,7 +72,8 @@ func newApp() *cli.App {
 				Flags:     []cli.Flag{configFlag(), dataDirFlag()},
 				Action:    lock,
 			},
-			checkCommand(), shutdownCommand(), restoreCommand(), drillCommand(), clusterCommand(), completionCommand(),
+			checkCommand(), shutdownCommand(), restoreCommand(), repairCommand(), drillCommand(), clusterCommand(),
+			completionCommand(),
 			{Name: superviseCommand, Hidden: true, Action: supervise},
 			{Name: drill.InsideCommand, Hidden: true, Action: drillInside},
 			{

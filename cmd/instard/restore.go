@@ -7,6 +7,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/daemon"
 	"github.com/instarhq/instar/core/feature/backup/restore"
 )
 
@@ -26,6 +27,7 @@ func restoreCommand() *cli.Command {
 			&cli.BoolFlag{
 				Name: "rebuild", Usage: "approve the recovery automatically when every node has reported its instances",
 			},
+			&cli.BoolFlag{Name: "accept-damage", Usage: "accept damaged records as holes of the audit log"},
 			&cli.StringFlag{Name: "reason", Usage: "why; kept in the audit log"},
 		},
 		Action: stage,
@@ -45,7 +47,8 @@ func stage(c *cli.Context) error {
 		principal = "local:" + u.Username
 	}
 	manifest, err := restore.Stage(c.Context, dir, c.Args().First(),
-		core.Meta{Principal: principal, Reason: c.String("reason")}, c.Bool("rebuild"))
+		core.Meta{Principal: principal, Reason: c.String("reason")},
+		restore.Options{Rebuild: c.Bool("rebuild"), AcceptDamage: c.Bool("accept-damage")}, daemon.CheckState)
 	if err != nil {
 		return err
 	}

@@ -41,17 +41,19 @@ type backupStore struct{ *raftstore.Store }
 
 // RestoreOver implements restore.Store.
 func (s backupStore) RestoreOver(
-	ctx context.Context, content io.Reader, meta core.Meta, isEmpty func() bool,
+	ctx context.Context, content io.Reader, meta core.Meta, isEmpty func() bool, acceptDamage bool,
 	corrections func(restore.Lister) ([]core.Op, error),
 ) (core.Receipt, error) {
-	return s.Store.RestoreOver(ctx, content, meta, isEmpty,
-		func(snapshot raftstore.Lister) ([]core.Op, error) { return corrections(snapshot) })
+	return s.RestoreWith(ctx, content, meta, raftstore.RestoreOptions{
+		IsEmpty: isEmpty, AcceptDamage: acceptDamage,
+		Besides: func(snapshot raftstore.Lister) ([]core.Op, error) { return corrections(snapshot) },
+	})
 }
 
 // Snapshot implements backup.Store.
-func (s backupStore) Snapshot(ctx context.Context, w io.Writer) (core.TreeHead, error) {
+func (s backupStore) Snapshot(ctx context.Context, w io.Writer) (core.TreeHead, core.StoreDamage, error) {
 	info, err := s.Store.Snapshot(ctx, w)
-	return info.Head, err
+	return info.Head, info.Damage, err
 }
 
 // tryOut implements snapshot.Scratch: it starts a new store and restores the snapshot there, as on an empty machine.
@@ -103,7 +105,7 @@ func (s *setup) restore(
 	m := s.daemon.member
 	record := &cluster.Record{Phase: cluster.PhaseFounding, Node: s.daemon.cfg.Node}
 	err := m.choose(record, func() error {
-		request, err := restore.Keep(s.daemon.dir, file, meta, options.Rebuild)
+		request, err := restore.Keep(ctx, s.daemon.dir, file, meta, options, CheckState)
 		if err != nil {
 			return err
 		}

@@ -16,6 +16,7 @@ func (d *Daemon) startProblems(context.Context) error {
 		Dirs: slices.Concat([]string{d.dir.Path(), d.dir.File("volumes")}, d.cfg.Volumes,
 			slices.Sorted(maps.Keys(d.cfg.ReservedVolumes))),
 		DriverDirs: d.host.StorageDirs, Unmeasured: d.measures.Unmeasured, Stranded: d.watchStranded().Refusals,
+		Store: d.store.Damage,
 	})
 	d.problems = &problems.Finder{
 		Node: d.cfg.Node, Leader: d.leader, Heard: d.heard, Now: d.wall.Now, Steady: d.clock.Now,

@@ -31,10 +31,11 @@ func (d *Daemon) openStore(ctx context.Context) (err error) {
 		Dir: d.dir.File("store"), Node: d.cfg.Node, Cluster: d.cfg.Cluster, Logger: d.log.Named("store"),
 		Observer: d.telemetry, Now: d.wall.Now,
 	}
+	config.FSM.OpenDamaged = true // see awaitUsableStore
 	if d.member != nil {
 		config.Heartbeat = d.cfg.Membership.Heartbeat
 		d.member.store(&config)
-		config.Forward = measuredForwarder{config.Forward, d.telemetry}
+		config.Forward = measuredForwarder{d.member.forwarder, d.telemetry}
 	}
 	d.store, err = raftstore.Open(ctx, config)
 	if err != nil {
@@ -62,7 +63,11 @@ func (d *Daemon) openStore(ctx context.Context) (err error) {
 var ErrRestored = errors.New("the store's content was replaced as a whole")
 
 func (d *Daemon) startState(ctx context.Context) error {
+	if err := d.awaitUsableStore(ctx); err != nil {
+		return err
+	}
 	d.state = state.New(measuredStore{d.store, d.telemetry})
+	d.store.PackIf(d.checkPackedFormat)
 	d.store.RecordClockIf(func() bool {
 		view := d.state.View()
 		return view.Seq() > 0 && state.HasLevel(view, core.LevelVerified)

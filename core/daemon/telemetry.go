@@ -145,20 +145,20 @@ func (m measuredStore) Propose(ctx context.Context, txn core.Txn) (core.Receipt,
 
 // measuredForwarder counts the store's requests to the leader.
 type measuredForwarder struct {
-	raftstore.Forwarder
+	raftstore.RecordForwarder
 	telemetry *telemetry.Telemetry
 }
 
 // Propose implements raftstore.Forwarder.
 func (m measuredForwarder) Propose(ctx context.Context, to forward.Peer, record []byte) (forward.Answer, error) {
-	answer, err := m.Forwarder.Propose(ctx, to, record)
+	answer, err := m.RecordForwarder.Propose(ctx, to, record)
 	m.telemetry.StoreForwarded("propose", err)
 	return answer, err
 }
 
 // ReadIndex implements raftstore.Forwarder.
 func (m measuredForwarder) ReadIndex(ctx context.Context, to forward.Peer) (uint64, error) {
-	seq, err := m.Forwarder.ReadIndex(ctx, to)
+	seq, err := m.RecordForwarder.ReadIndex(ctx, to)
 	m.telemetry.StoreForwarded("read_index", err)
 	return seq, err
 }

@@ -28,7 +28,7 @@ var unused = map[string]string{
 	"it needs a job that runs long enough": "cancel-backup-job cancel-task-run",
 	"it needs load":                        "resume-scaling override-scaling simulate-scaling",
 	"customers cannot see its effect": "check-backups replay-policies save-snapshot " +
-		"drill prune-snapshots verify-snapshot",
+		"drill prune-snapshots verify-snapshot repair-store",
 	"members are fixed when a history begins": "cluster-init cluster-join cluster-leave " +
 		"create-join-token revoke-join-token",
 	"no history reverts a disk":                     "accept-volumes",

@@ -184,6 +184,8 @@ type RestoreOptions struct {
 	// IfUnused restores only on a node that no user has changed since its first start. The snapshot may then be of
 	// another cluster. Nodes before level 10 ignore it.
 	IfUnused bool
+	// AcceptDamage restores a snapshot with damaged history. The damaged records become holes of the audit log.
+	AcceptDamage bool
 }
 
 // RestoreWith is Restore with more options.
@@ -194,6 +196,9 @@ func (c *Client) RestoreWith(
 	if options.AcceptLostSecrets {
 		query.Set("accept_lost_secrets", "true")
 	}
+	if options.AcceptDamage {
+		query.Set("accept_damage", "true")
+	}
 	if options.IfUnused {
 		query.Set("if_unused", "true")
 	}
@@ -202,5 +207,20 @@ func (c *Client) RestoreWith(
 	}
 	var out core.Receipt
 	err := c.do(ctx, call{method: http.MethodPost, path: "/v1/restore", query: query, file: file, write: &w}, &out)
+	return out, err
+}
+
+// RepairStore checks the store of the node that gets the request. The node takes damaged records from other nodes, and
+// from a snapshot file or, if that is nil, from its backups. With acceptDamage, the remaining ones become holes of the
+// audit log.
+func (c *Client) RepairStore(ctx context.Context, file io.Reader, acceptDamage bool) (core.StoreRepair, error) {
+	if file == nil {
+		file = http.NoBody
+	}
+	var out core.StoreRepair
+	err := c.do(ctx, call{
+		method: http.MethodPost, path: "/v1/snapshots/repair", file: file, write: &Write{},
+		query: url.Values{"accept_damage": {strconv.FormatBool(acceptDamage)}},
+	}, &out)
 	return out, err
 }

@@ -25,7 +25,10 @@ import (
 // newBackup returns the feature for the in-memory store, whose snapshots have no state and cannot be restored.
 func (f *Fixture) newBackup(t testing.TB, engine *deploy.Engine, signer note.Signer, key string) backup.Feature {
 	maker := snapshot.Maker{
-		State:    func(ctx context.Context, _ io.Writer) (core.TreeHead, error) { return f.Store.Head(ctx) },
+		State: func(ctx context.Context, _ io.Writer) (core.TreeHead, core.StoreDamage, error) {
+			head, err := f.Store.Head(ctx)
+			return head, core.StoreDamage{}, err
+		},
 		Manifest: func() core.Manifest { return core.Manifest{Cluster: "test", Generation: 1, Node: "n1"} },
 		Secrets:  func(context.Context) *core.SnapshotSecrets { return nil },
 		Signers:  []note.Signer{signer}, Keys: []string{key}, TempDir: t.TempDir(), Now: time.Now,

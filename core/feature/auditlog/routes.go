@@ -160,7 +160,30 @@ func (f *Feature) proveRecord(ctx context.Context, in *RecordInput) (audit.Proof
 	return audit.Prove(ctx, f.Store, in.Seq, f.Signer)
 }
 
+// checkWhole refuses work that needs every record while some are known to be lost. A download that has begun could
+// only break off without a reason.
+func (f *Feature) checkWhole() error {
+	store, ok := f.Store.(interface{ Damage() core.StoreDamage })
+	if !ok {
+		return nil
+	}
+
+	switch damage := store.Damage(); {
+	case damage.Text != "":
+		return core.Errorf(core.CodeCorrupt, "the audit log of node %s cannot be verified: %s", f.Node, damage.Text).
+			WithHint("ask another node, or repair this one: instar snapshot repair")
+	case damage.Holes != "":
+		return core.Errorf(core.CodeCorrupt, "the audit log cannot be verified: it has a hole at %s", damage.Holes).
+			WithHint("instar audit list and instar audit prove work for the other records. " +
+				"An older snapshot file can fill the hole: instar snapshot repair FILE")
+	}
+	return nil
+}
+
 func (f *Feature) export(context.Context, *struct{}) (*huma.StreamResponse, error) {
+	if err := f.checkWhole(); err != nil {
+		return nil, err
+	}
 	return route.Download("application/octet-stream", func(ctx context.Context, w io.Writer) error {
 		_, err := audit.Export(ctx, w, f.Store, f.Signer)
 		return err
@@ -168,6 +191,9 @@ func (f *Feature) export(context.Context, *struct{}) (*huma.StreamResponse, erro
 }
 
 func (f *Feature) report(ctx context.Context, in *reportInput) (*huma.StreamResponse, error) {
+	if err := f.checkWhole(); err != nil {
+		return nil, err
+	}
 	made, err := report.Build(ctx, f.Store, report.Request{
 		Framework: in.Framework, Subject: in.Subject, From: in.From, To: in.To, Zone: in.Zone,
 		HashesOnly: in.Hashes, Earlier: in.Earlier,

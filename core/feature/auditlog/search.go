@@ -59,6 +59,10 @@ func (f *Feature) listRecords(ctx context.Context, in *listRecordsInput) (core.P
 			break
 		}
 		rec, err := f.Store.Record(ctx, next)
+		if core.CodeOf(err) == core.CodeCorrupt && len(out.Items) > 0 { // the next page names the hole
+			out.Next = strconv.FormatUint(next+1, 10)
+			break
+		}
 		if err != nil {
 			return out, err
 		}

@@ -37,8 +37,9 @@ const freshFor = 5 * time.Second
 type Store interface {
 	checkpoint.History
 	restore.Store
-	// Snapshot writes the complete current state, and returns its position.
-	Snapshot(ctx context.Context, w io.Writer) (core.TreeHead, error)
+	Repairable
+	// Snapshot writes the complete current state, and returns its position and the result of its check.
+	Snapshot(ctx context.Context, w io.Writer) (core.TreeHead, core.StoreDamage, error)
 }
 
 // Volumes saves and restores the data of services.
@@ -83,6 +84,8 @@ type Feature struct {
 	Snapshots   *snapshot.Service
 	Restore     restore.Func
 	Recovery    *recovery.API
+
+	repairer repairer
 }
 
 // New returns the feature. It deletes the temporary files that a crash has left.
@@ -102,7 +105,7 @@ func New(c Config) (Feature, error) {
 		},
 		State: c.State, LoadArtifacts: c.Artifacts.Load, Stopping: c.Stopping, Restart: c.Restart,
 	}
-	return Feature{
+	f := Feature{
 		Backups: &repository.Service{
 			State: c.State, Engine: c.Engine, Node: c.Transfers, Secrets: c.Secrets, Volumes: c.Volumes, Maker: maker,
 			Artifacts: c.Artifacts, Drills: c.Drills, Now: c.Wall,
@@ -114,7 +117,9 @@ func New(c Config) (Feature, error) {
 		},
 		Restore:  running.Restore,
 		Recovery: &recovery.API{State: c.State, LostSecrets: c.Secrets.LostNames, Now: c.Wall},
-	}, nil
+	}
+	f.repairer = repairer{store: c.Store, backups: f.Backups, logger: c.Logger}
+	return f, nil
 }
 
 // Loops returns the loops over backups, schedules of snapshots, and the recovery.
@@ -125,11 +130,11 @@ func (f Feature) Loops() []loop.Loop {
 // Routes returns the operations of all parts.
 func (f Feature) Routes() []route.Route {
 	return slices.Concat(f.Checkpoints.Routes(), f.Snapshots.Routes(), restore.Routes(f.Restore), f.Recovery.Routes(),
-		f.Backups.Routes())
+		f.Backups.Routes(), f.repairer.routes())
 }
 
 // writeState writes the state for a snapshot.
-func (c *Config) writeState(ctx context.Context, w io.Writer) (core.TreeHead, error) {
+func (c *Config) writeState(ctx context.Context, w io.Writer) (core.TreeHead, core.StoreDamage, error) {
 	fresh, cancel := context.WithTimeout(ctx, freshFor)
 	defer cancel()
 	if err := c.CatchUp(fresh); err != nil {

@@ -108,6 +108,9 @@ func (n *Node) isOlderThanNode(ctx context.Context, view *state.View, vol *core.
 	}
 
 	was, err := state.Volumes.At(ctx, n.State, vol.ID(), began)
+	if core.CodeOf(err) == core.CodeCorrupt { // a hole in the history must not prevent new volumes
+		return state.Volumes.Created(view, vol.ID()) <= began, nil
+	}
 	if err != nil && !core.IsNotFound(err) {
 		return false, sdk.Unavailable(0, "read the past of volume %s: %w", vol.ID(), err)
 	}

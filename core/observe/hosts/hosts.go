@@ -31,6 +31,8 @@ type Report struct {
 	Usage core.MachineUsage `json:"usage"`
 	// Expiries says, by route, when its certificate file on this node expires.
 	Expiries map[string]time.Time `json:"expiries,omitempty"`
+	// Store is the damage that the node knows of in its store.
+	Store core.StoreDamage `json:"store,omitzero"`
 	// Requests are those that this node has sent during RequestWindow, by service.
 	Requests map[string]Requests `json:"requests,omitempty"`
 	// Uncopied says why this node has no copy of artifacts that it must keep.
@@ -56,6 +58,8 @@ type Config struct {
 	Dirs    []string // whose file systems are measured
 	// DriverDirs returns further such directories. It may be nil.
 	DriverDirs func() []string
+	// Store returns that field of the Report. It may be nil.
+	Store func() core.StoreDamage
 	// Uncopied returns that field of the Report. It may be nil.
 	Uncopied func() map[core.Digest]string
 	// Unmeasured returns that field of the Report. It may be nil.
@@ -148,7 +152,11 @@ func (r *Reporter) own(ctx context.Context) *Report {
 			}
 			r.at = time.Now()
 		}
-		return r.latest, nil
+		report := *r.latest
+		if r.cfg.Store != nil { // never an earlier one, because the status is checked right after a repair
+			report.Store = r.cfg.Store()
+		}
+		return &report, nil
 	})
 	select {
 	case result := <-done:

@@ -59,7 +59,7 @@ func (f *Finder) ListWith(ctx context.Context, v *state.View, members *core.Clus
 
 	l := List{Addresses: members.Addresses, view: v, now: f.Now()}
 	l.shared = slices.Concat(memberRisks(v, blocking, members.Risks), addressRisks(l.Addresses), usageRisks(reports),
-		nodeRisks(v), unguardedRisks(v, l.now))
+		storeRisks(reports), nodeRisks(v), unguardedRisks(v, l.now))
 	if len(blocking) == 0 { // otherwise the state is old, and nothing can be done about its problems
 		l.others = slices.Concat(f.clockRisk(), f.inState(v), certificateFileRisks(v, reports, f.Now()),
 			requestRisks(v, reports, l.now), artifactRisks(v, reports), unmeasuredRisks(v, reports), unread,

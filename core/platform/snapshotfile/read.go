@@ -67,6 +67,30 @@ func Open(r io.Reader, trust audit.Trust) (*Reader, error) {
 	return s, nil
 }
 
+// ReadState passes the state of a snapshot file to use. It checks neither who has signed the file, nor its other parts.
+func ReadState(file io.Reader, use func(state io.Reader) error) error {
+	r, err := Open(file, audit.Trust{})
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+
+	state, err := r.State()
+	if err != nil {
+		return err
+	}
+	return use(state)
+}
+
+// CheckDamage returns CodeCorrupt if the store was damaged when the snapshot was made.
+func CheckDamage(m *core.Manifest) error {
+	if m.Damage.Text == "" {
+		return nil
+	}
+	return core.Errorf(core.CodeCorrupt, "the snapshot is saved, but of a damaged store: %s", m.Damage.Text).
+		WithHint("keep the older snapshots. Run `instar snapshot repair` on node %s, and save a new one", m.Node)
+}
+
 // Close frees the resources of the Reader. It does not close the file.
 func (s *Reader) Close() { _ = s.archive.Close() }
 

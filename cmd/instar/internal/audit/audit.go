@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strconv"
@@ -94,6 +95,9 @@ func (u commands) auditList(c *cli.Context, api *client.Client) error {
 		filter.Without = strings.Join(recorddiff.OwnPrincipals, ",")
 	}
 	records, err := u.records(c, api, filter, c.Int("n"))
+	if core.CodeOf(err) == core.CodeCorrupt && len(records) > 0 && !ui.ForPrograms(c) { // those after a hole
+		return cmp.Or(u.printRecords(c.Context, historyOf(api), records), err)
+	}
 	if err != nil {
 		return err
 	}
@@ -112,7 +116,7 @@ func (u commands) records(c *cli.Context, api *client.Client, filter client.Reco
 		filter.Limit = min(n-len(out), 1000)
 		p, err := api.Records(c.Context, filter)
 		if err != nil {
-			return nil, err
+			return out, err
 		}
 		out = append(out, p.Items...)
 		if p.Next == "" {

@@ -35,6 +35,7 @@ func (u commands) backupRestoreCommand() *cli.Command {
 			&cli.BoolFlag{Name: "with-targets", Usage: "with -all, on the node: show missing targets and drivers, ask, install"},
 			&cli.StringFlag{Name: "config", Value: "/etc/instar/instard.hcl", Usage: "with -with-targets: instard's `FILE`"},
 			&cli.StringFlag{Name: "data-dir", Usage: "with -with-targets: instard's data `DIR`, if the file has none"},
+			acceptDamageFlag("with -all: "),
 			ui.YesFlag(),
 		}, accessFlags(), jobFlags()),
 		Action: connect.Action(u.backupRestore),

@@ -147,6 +147,7 @@ func (u commands) restoreState(
 func (u commands) restore(
 	c *cli.Context, api *client.Client, snapshot *secretkeys.Snapshot, options client.RestoreOptions,
 ) (receipt core.Receipt, err error) {
+	options.AcceptDamage = c.Bool("accept-damage")
 	send := func(file io.Reader, from string) (err error) {
 		defer u.Waiting("restoring " + snapshot.Path)()
 		receipt, err = api.RestoreWith(c.Context, connect.Write(c), file, from, options)

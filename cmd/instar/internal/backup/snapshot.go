@@ -95,10 +95,12 @@ func (u commands) snapshotCommand() *cli.Command {
 					&cli.DurationFlag{
 						Name: "timeout", Value: 2 * time.Minute, Usage: "with -approve: how long to wait for the reports",
 					},
+					acceptDamageFlag(""),
 					ui.ReasonFlag(),
 				},
 				Action: u.snapshotRestore,
 			},
+			u.snapshotRepairCommand(),
 			{
 				Name: "list", Aliases: []string{"ls"}, Usage: "list the snapshots in a directory or bucket",
 				Description: "Example:\n  instar snapshot list -in /backup",
@@ -122,7 +124,7 @@ func (u commands) snapshotCommand() *cli.Command {
 
 // completeMark is green only for a snapshot that lacks no data of volumes, except the accepted ones.
 func (u commands) completeMark(m *core.Manifest, accepted ...string) string {
-	if len(m.MissingVolumes(accepted...)) > 0 {
+	if len(m.MissingVolumes(accepted...)) > 0 || m.Damage.Text != "" {
 		return u.Style.Warn("!")
 	}
 	return u.Style.Good("✔")
@@ -130,6 +132,7 @@ func (u commands) completeMark(m *core.Manifest, accepted ...string) string {
 
 // printMissing shows what cannot be restored from a snapshot, and what it does not protect.
 func (u commands) printMissing(manifest *core.Manifest, isEncrypted bool) {
+	u.printDamage(manifest.Damage)
 	if manifest.HasVolumes() && !isEncrypted {
 		u.Say("  %s %s\n", u.Style.Warn("!"), notEncrypted)
 	}
@@ -211,6 +214,9 @@ func (u commands) examine(c *cli.Context, whole bool) error {
 			return fmt.Errorf("%s: %w", path, err)
 		}
 		report.Records, report.Took = report.Manifest.Head.Size, core.Duration(time.Since(began).Round(time.Millisecond))
+		if whole {
+			return snapshotfile.CheckDamage(&report.Manifest)
+		}
 		return nil
 	})
 	if err != nil {
@@ -258,7 +264,9 @@ func (u commands) report(r *core.SnapshotReport, isEncrypted bool) error {
 	default:
 		t.Row("signed by", u.Style.Warn("not checked (give trusted keys with -key)"))
 	}
-	if r.Restored {
+	if r.Restored && m.Damage.Holes != "" {
+		t.Row("restored", u.Style.Warn(fmt.Sprintf("%d services, in %s", r.Services, r.Took)))
+	} else if r.Restored {
 		t.Row("restored", u.Style.Good(fmt.Sprintf("%d services, every record verified, in %s", r.Services, r.Took)))
 	}
 	defer u.printMissing(m, isEncrypted)

@@ -132,7 +132,7 @@ func (u commands) saved(c *cli.Context, api *client.Client, s *core.SnapshotSave
 		lacks = append(lacks, cmp.Or(missing.Volume, missing.Reason))
 	}
 	if err != nil || len(lacks) == 0 {
-		return err
+		return cmp.Or(err, snapshotfile.CheckDamage(m))
 	}
 	return ui.Failed("the snapshot is saved, but lacks data: %s", table.Clean(strings.Join(lacks, ", "))).
 		WithHint("take the missing snapshots of volumes; for a volume that you save in another way, add " +

@@ -212,6 +212,7 @@ func (r *runner) writeState(ctx context.Context, path, recipient string, b *core
 		return err
 	}
 	b.Cluster, b.ClusterID, b.Records, b.Bytes = manifest.Cluster, manifest.ClusterID, manifest.Head.Size, b.Bytes+size
+	noteDamage(b, &manifest)
 	if lost := r.Secrets.LostNames(r.State.View()); len(lost) > 0 {
 		lack(b, core.SecretsContent, "no voter has given the keys of "+english.Some(lost, 5))
 	} else if len(manifest.Secrets.Sealed) == 0 {

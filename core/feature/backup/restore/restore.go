@@ -36,7 +36,7 @@ type Store interface {
 	// RestoreOver replaces the content by that of a snapshot, and writes the operations that corrections returns in the
 	// next record. The snapshot may be of another cluster only if isEmpty says so.
 	RestoreOver(
-		ctx context.Context, content io.Reader, meta core.Meta, isEmpty func() bool,
+		ctx context.Context, content io.Reader, meta core.Meta, isEmpty func() bool, acceptDamage bool,
 		corrections func(snapshot Lister) ([]core.Op, error),
 	) (core.Receipt, error)
 }
@@ -56,6 +56,7 @@ type Node struct {
 	Logger  hclog.Logger
 
 	replacesUnused bool // see Options.IfUnused
+	acceptsDamage  bool // see Options.AcceptDamage
 }
 
 // Begun is the result of Begin.
@@ -95,6 +96,7 @@ func (n *Node) restoreStaged(ctx context.Context, request *Staged) (core.Receipt
 		Principal: request.Principal, Verb: string(core.VerbSnapshotRestore), Reason: request.Reason,
 		RequestID: request.RequestID,
 	}
+	n.acceptsDamage = request.AcceptDamage
 	receipt, err := n.replace(ctx, meta, file, request.Rebuild, n.newMembership)
 	if err == nil {
 		n.Logger.Info("restored from a snapshot; nothing changes before the recovery is approved",
@@ -162,7 +164,7 @@ func (n *Node) replace(
 		defer n.Keys.Hold()()
 	}
 	isEmpty := func() bool { return n.Store.Seq() == 0 || n.replacesUnused && n.checkUnused(ctx) == nil }
-	return n.Store.RestoreOver(ctx, content, meta, isEmpty, func(snapshot Lister) ([]core.Op, error) {
+	return n.Store.RestoreOver(ctx, content, meta, isEmpty, n.acceptsDamage, func(snapshot Lister) ([]core.Op, error) {
 		if n.Keys != nil {
 			if err := n.checkSecrets(ctx, snapshot); err != nil {
 				return nil, err

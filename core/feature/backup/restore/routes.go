@@ -17,6 +17,7 @@ type restoreInput struct {
 
 	AcceptLostSecrets bool `query:"accept_lost_secrets" doc:"Restore although the cluster lacks keys of the snapshot's secrets"`
 	IfUnused          bool `query:"if_unused" doc:"Restore only on a node that no user has changed since its first start; the snapshot may be of another cluster"`
+	AcceptDamage      bool `query:"accept_damage" doc:"Restore although old records are damaged; they become holes of the audit log"`
 }
 
 // Options are the options of a restore.
@@ -24,6 +25,7 @@ type Options struct {
 	Rebuild           bool // approve the recovery when every node has reported its instances
 	AcceptLostSecrets bool // restore although the running cluster lacks keys of the snapshot's secrets
 	IfUnused          bool // restore only on a node that no user has changed; the snapshot may be of another cluster
+	AcceptDamage      bool // restore although old records are damaged
 }
 
 // Func restores a snapshot file.
@@ -43,7 +45,9 @@ func Routes(restore Func) []route.Route {
 }
 
 func (restore Func) handle(ctx context.Context, meta core.Meta, in *restoreInput) (core.Receipt, error) {
-	options := Options{Rebuild: in.Rebuild, AcceptLostSecrets: in.AcceptLostSecrets, IfUnused: in.IfUnused}
+	options := Options{
+		Rebuild: in.Rebuild, AcceptLostSecrets: in.AcceptLostSecrets, IfUnused: in.IfUnused, AcceptDamage: in.AcceptDamage,
+	}
 	if in.From == "" {
 		return restore(ctx, meta, in.File(), options)
 	}

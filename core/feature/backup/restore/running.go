@@ -29,6 +29,7 @@ type Running struct {
 // Restore replaces the state of the cluster by a snapshot, on the leader. After CodeTimeout it may be in place.
 func (r *Running) Restore(ctx context.Context, meta core.Meta, file io.Reader, options Options) (core.Receipt, error) {
 	node := r.Node
+	node.acceptsDamage = options.AcceptDamage
 	if options.AcceptLostSecrets || options.IfUnused { // an unused node has no secrets to lose
 		node.Keys = nil
 	}

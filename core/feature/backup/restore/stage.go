@@ -33,11 +33,18 @@ type Staged struct {
 	Reason    string        `json:"reason,omitempty"`
 	RequestID string        `json:"request_id,omitempty"`
 	Manifest  core.Manifest `json:"manifest"`
+
+	AcceptDamage bool `json:"accept_damage,omitempty"`
 }
+
+// Check returns the error with which an empty store would refuse the state of a snapshot. It may write to dir.
+type Check func(ctx context.Context, dir string, state io.Reader, acceptDamage bool) error
 
 // Stage prepares a data directory so that the next start restores the snapshot at an address into it. The
 // directory must have no state yet. Nothing else is touched.
-func Stage(ctx context.Context, dataDir, address string, meta core.Meta, rebuild bool) (core.Manifest, error) {
+func Stage(
+	ctx context.Context, dataDir, address string, meta core.Meta, options Options, check Check,
+) (core.Manifest, error) {
 	dir, err := datadir.Open(dataDir, true)
 	if err != nil {
 		return core.Manifest{}, err
@@ -48,7 +55,7 @@ func Stage(ctx context.Context, dataDir, address string, meta core.Meta, rebuild
 		return core.Manifest{}, err
 	}
 	defer func() { _ = file.Close() }() // only read
-	request, err := Keep(dir, file, meta, rebuild)
+	request, err := Keep(ctx, dir, file, meta, options, check)
 	if err != nil {
 		return core.Manifest{}, err
 	}
@@ -56,7 +63,9 @@ func Stage(ctx context.Context, dataDir, address string, meta core.Meta, rebuild
 }
 
 // Keep stages a snapshot file that verifies.
-func Keep(d *datadir.Dir, file io.Reader, meta core.Meta, rebuild bool) (*Staged, error) {
+func Keep(
+	ctx context.Context, d *datadir.Dir, file io.Reader, meta core.Meta, options Options, check Check,
+) (*Staged, error) {
 	if d.HasStore() {
 		return nil, core.Errorf(core.CodeConflict, "%s has a state already", d.Path()).
 			WithHint("a running cluster is restored by its leader: instar snapshot restore FILE; a machine that begins " +
@@ -70,15 +79,35 @@ func Keep(d *datadir.Dir, file io.Reader, meta core.Meta, rebuild bool) (*Staged
 	if err != nil {
 		return nil, err
 	}
+
+	// A refusal at the next start would leave a node that takes no other snapshot. So the state is checked now, unless
+	// its maker has found it intact.
+	if manifest.Level < core.LevelLasting || manifest.Damage.Text != "" {
+		if err := checkStaged(ctx, path, options.AcceptDamage, check); err != nil {
+			return nil, errors.Join(err, Forget(d))
+		}
+	}
+
 	request := &Staged{
-		Format: core.Format, Rebuild: rebuild, Principal: meta.Principal, Reason: meta.Reason,
-		RequestID: meta.RequestID, Manifest: manifest,
+		Format: core.Format, Rebuild: options.Rebuild, Principal: meta.Principal, Reason: meta.Reason,
+		RequestID: meta.RequestID, Manifest: manifest, AcceptDamage: options.AcceptDamage,
 	}
 	data, err := json.MarshalIndent(request, "", "  ")
 	if err != nil {
 		return nil, fmt.Errorf("restore: %w", err)
 	}
 	return request, d.Replace(filepath.Join(stageDir, stageRequest), append(data, '\n'), 0o600)
+}
+
+func checkStaged(ctx context.Context, path string, acceptDamage bool, check Check) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return fmt.Errorf("restore: %w", err)
+	}
+	defer func() { _ = file.Close() }() // only read
+	return snapshotfile.ReadState(file, func(state io.Reader) error {
+		return check(ctx, filepath.Dir(path), state, acceptDamage)
+	})
 }
 
 // receive keeps a snapshot file under path and reads it whole.

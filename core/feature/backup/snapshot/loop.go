@@ -12,6 +12,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/cause"
+	"github.com/instarhq/instar/core/platform/snapshotfile"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/loop"
 	"github.com/instarhq/instar/sdk/kit/retry"
@@ -161,8 +162,8 @@ func (s *scheduler) prune(ctx context.Context, schedule *core.Schedule) error {
 	return err
 }
 
-// checkComplete returns an error if a snapshot lacks data of services or keys of secrets. Then older snapshots may be
-// the only ones that have them, and must stay.
+// checkComplete returns an error if a snapshot lacks data of services, records, or keys of secrets. Then older
+// snapshots may be the only ones that have them, and must stay.
 func checkComplete(m *core.Manifest, accepted *core.AcceptedMissing) (failures error) {
 	if accepted == nil {
 		accepted = &core.AcceptedMissing{}
@@ -177,7 +178,7 @@ func checkComplete(m *core.Manifest, accepted *core.AcceptedMissing) (failures e
 	if m.Secrets != nil && m.Secrets.Recipient != "" && m.Secrets.Problem != "" {
 		failures = errors.Join(failures, fmt.Errorf("not all secrets are included: %s", m.Secrets.Problem))
 	}
-	return failures
+	return errors.Join(failures, snapshotfile.CheckDamage(m))
 }
 
 // note stores the result of a schedule, if it has changed. file has no name if no snapshot was taken.

@@ -16,7 +16,8 @@ import (
 
 const timeLayout = "20060102T150405Z"
 
-var nameRE = regexp.MustCompile(`^(.+)-g(\d+)-s(\d+)-(\d{8}T\d{6}Z)(?:\.instar|-(state|data|incomplete)\.instar\.age)$`)
+var nameRE = regexp.MustCompile(
+	`^(.+)-g(\d+)-s(\d+)-(\d{8}T\d{6}Z)(?:\.instar|-(state|data|incomplete|damaged)\.instar\.age)$`)
 
 // Name is the file name of a snapshot: "dev-g1-s2041-20261123T015000Z.instar".
 func Name(m *core.Manifest) string {
@@ -28,13 +29,16 @@ func Name(m *core.Manifest) string {
 type content string
 
 const (
-	stateOnly  content = "state"
-	allData    content = "data"
-	incomplete content = "incomplete"
+	stateOnly    content = "state"
+	allData      content = "data"
+	incomplete   content = "incomplete"
+	damagedStore content = "damaged"
 )
 
 func contentOf(m *core.Manifest) content {
 	switch {
+	case m.Damage.Text != "":
+		return damagedStore
 	case len(m.MissingVolumes()) > 0:
 		return incomplete
 	case m.HasVolumes():

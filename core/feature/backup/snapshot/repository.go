@@ -147,6 +147,9 @@ func (k *Repository) Verify(
 	report := core.SnapshotReport{
 		Manifest: snapshot.Manifest, SignedBy: snapshot.SignedBy, Records: snapshot.Manifest.Head.Size,
 	}
+	if err := snapshotfile.CheckDamage(&report.Manifest); err != nil {
+		return report, err
+	}
 	if deep {
 		if err := k.restore(ctx, snapshot, &report); err != nil {
 			return report, err

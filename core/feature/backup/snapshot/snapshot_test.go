@@ -90,7 +90,11 @@ func newFixture(t *testing.T) *fixture {
 		now:   time.Date(2026, 11, 23, 1, 2, 3, 0, time.UTC),
 	}
 	f.repository = &snapshot.Repository{Patience: bucket.Patience, Maker: snapshot.Maker{
-		State: f.state.Snapshot, Artifacts: f.shelf, Signers: []note.Signer{signer}, Keys: []string{public},
+		State: func(ctx context.Context, w io.Writer) (core.TreeHead, core.StoreDamage, error) {
+			head, err := f.state.Snapshot(ctx, w)
+			return head, core.StoreDamage{}, err
+		},
+		Artifacts: f.shelf, Signers: []note.Signer{signer}, Keys: []string{public},
 		TempDir: t.TempDir(),
 		Manifest: func() core.Manifest {
 			return core.Manifest{Cluster: "dev", ClusterID: "1234", Generation: 1, Node: "n1"}

@@ -30,6 +30,8 @@ func readHoldings(
 	ctx context.Context, place *bucket.Bucket, name string, needsProof func(holdings) bool,
 ) (holdings, error) {
 	switch has := contentInName(name); has {
+	case damagedStore:
+		return holdings{}, nil
 	case incomplete:
 		return holdings{hasState: true, hasData: true, lacks: []string{unnamedVolume}}, nil
 	case stateOnly, allData:
@@ -70,6 +72,9 @@ func parseHoldings(file io.Reader, needsProof func(holdings) bool) (holdings, er
 		return holdings{}, err
 	}
 	defer r.Close()
+	if err := snapshotfile.CheckDamage(&r.Manifest); err != nil {
+		return holdings{}, err
+	}
 
 	h := holdings{hasState: true, hasData: r.Manifest.HasVolumes()}
 	for _, missing := range r.Manifest.MissingVolumes() {

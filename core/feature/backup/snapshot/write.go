@@ -29,8 +29,8 @@ type Artifacts interface {
 
 // Maker creates snapshot files.
 type Maker struct {
-	// State writes the complete current state, and returns its position.
-	State     func(context.Context, io.Writer) (core.TreeHead, error)
+	// State writes the complete current state, and returns its position and the result of its check.
+	State     func(context.Context, io.Writer) (core.TreeHead, core.StoreDamage, error)
 	Artifacts Artifacts
 	Signers   []note.Signer
 	Keys      []string // the public keys of the signers
@@ -80,7 +80,7 @@ func (m *Maker) writePlain(ctx context.Context, w io.Writer, parts core.Snapshot
 	manifest := m.Manifest()
 	manifest.Format, manifest.Created, manifest.Keys = core.Format, m.Now().UTC().Round(0), m.Keys
 	manifest.State, err = spool(filepath.Join(dir, "state"), func(w io.Writer) error {
-		manifest.Head, err = m.State(ctx, w)
+		manifest.Head, manifest.Damage, err = m.State(ctx, w)
 		return err
 	})
 	if err != nil {

@@ -1,0 +1,98 @@
+package backup
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/feature/backup/repository"
+	"github.com/instarhq/instar/core/platform/identity"
+	"github.com/instarhq/instar/core/platform/snapshotfile"
+	"github.com/instarhq/instar/core/server/route"
+)
+
+// Repairable is a store that can check and repair itself.
+type Repairable interface {
+	// Repair takes damaged records from the other members, and from the state of a snapshot file unless that is nil.
+	Repair(ctx context.Context, state io.Reader) (core.StoreRepair, error)
+	AcceptDamage(ctx context.Context) error
+	Damage() core.StoreDamage
+}
+
+// repairer repairs the store of this node on request.
+type repairer struct {
+	store   Repairable // nil: the store has no file
+	backups *repository.Service
+	logger  hclog.Logger
+}
+
+type repairInput struct {
+	route.WriteInput
+	route.FileInput
+	AcceptDamage bool `query:"accept_damage" doc:"Keep records that cannot be repaired as holes of the audit log"`
+}
+
+func (r repairer) routes() []route.Route {
+	return []route.Route{
+		route.JSON(route.Operation{
+			ID: "repair-store", Path: "POST /v1/snapshots/repair",
+			Summary: "Check this node's store, and repair it from the snapshot file in the body, or else from a backup",
+			Roles:   route.Admins, Scope: route.WholeCluster, Verb: route.NoRecord,
+			Runs: route.OnReceiver, MaxBody: route.AnySize,
+		}, r.repair),
+	}
+}
+
+func (r repairer) repair(ctx context.Context, in *repairInput) (result core.StoreRepair, err error) {
+	if r.store == nil {
+		return result, core.Errorf(core.CodeUnsupported, "the store of this node has no file to repair")
+	}
+
+	body := bufio.NewReader(in.File())
+	if _, end := body.Peek(1); errors.Is(end, io.EOF) {
+		result, err = r.fromBackups(ctx, in.AcceptDamage)
+	} else {
+		result, err = r.fromFile(ctx, body)
+	}
+	if err != nil || result.Left.Text == "" || !in.AcceptDamage {
+		return result, err
+	}
+
+	if err := r.store.AcceptDamage(ctx); err != nil {
+		return result, err
+	}
+	result.Left = r.store.Damage()
+	r.logger.Warn("the loss of audit records is accepted", "holes", result.Left.Holes, "by", identity.Principal(ctx))
+	return result, nil
+}
+
+func (r repairer) fromFile(ctx context.Context, file io.Reader) (result core.StoreRepair, err error) {
+	err = snapshotfile.ReadState(file, func(state io.Reader) (err error) {
+		result, err = r.store.Repair(ctx, state)
+		return err
+	})
+	return result, err
+}
+
+// fromBackups reads backups only for what the other members cannot repair. If isOptional, a repository that cannot be
+// read is no error.
+func (r repairer) fromBackups(ctx context.Context, isOptional bool) (core.StoreRepair, error) {
+	result, err := r.store.Repair(ctx, nil)
+	if err != nil || result.Left == (core.StoreDamage{}) {
+		return result, err
+	}
+
+	err = r.backups.OfferStates(ctx, func(file io.Reader) (bool, error) {
+		_, err := r.fromFile(ctx, file)
+		return r.store.Damage() == (core.StoreDamage{}), err
+	})
+	result.Left = r.store.Damage()
+	if isOptional || result.Left.Text == "" {
+		return result, nil
+	}
+	return result, err
+}
