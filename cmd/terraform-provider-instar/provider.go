@@ -40,8 +40,8 @@ func (instarProvider) Schema(_ context.Context, _ provider.SchemaRequest, resp *
 		Attributes: map[string]schema.Attribute{
 			"address": schema.StringAttribute{
 				Optional: true,
-				Description: "unix:///PATH or https://HOST:PORT. By default INSTAR_ADDR, or the socket of an instard " +
-					"on this machine.",
+				Description: "unix:///PATH or https://HOST:PORT; commas separate several voters. By default INSTAR_ADDR, " +
+					"or the socket of an instard on this machine.",
 			},
 			"token": schema.StringAttribute{
 				Optional: true, Sensitive: true,

@@ -45,7 +45,7 @@ func (d *Daemon) runAgent(ctx context.Context) error {
 		}
 		config := agent.Config{
 			Node: d.cfg.Node, Labels: d.cfg.Labels, Version: d.cfg.Version, Level: d.cfg.level(), Key: public,
-			Cluster: d.store.ClusterID(), Generation: d.store.Generation(),
+			Cluster: d.store.ClusterID(), Generation: d.store.Generation(), API: d.apiURL(),
 			State: d.state, Host: d.artifacts.Drivers(), Leases: d.beats.client, Current: d.current,
 			Scans: d.scanner.Installed, Secrets: d.secrets.ForInstance, Logger: d.log.Named("agent"),
 			Certificates: agent.Certificates{

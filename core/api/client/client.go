@@ -32,11 +32,14 @@ const (
 // maxProblem is the maximum size of an error's body that is read, in bytes.
 const maxProblem = 1 << 20
 
-// Client calls one daemon. Safe for concurrent use.
+// Client calls one daemon, or any member of a cluster. Safe for concurrent use.
 type Client struct {
 	endpoint
 	http    *http.Client
 	version string // Options.Version
+
+	roster      *roster // nil: it calls only one address
+	isOneOfMany bool    // it is the result of namedNode
 }
 
 // New returns a client for an address: "unix:///path", "/path", "https://host:port" or "http://host:port". It does not
@@ -47,7 +50,12 @@ func New(address string) (*Client, error) { return Open(Options{Address: address
 func (c *Client) Address() string { return c.address }
 
 // Close closes idle connections.
-func (c *Client) Close() { c.transport.CloseIdleConnections() }
+func (c *Client) Close() {
+	c.transport.CloseIdleConnections()
+	if c.roster != nil {
+		c.roster.close()
+	}
+}
 
 // Write has the reason and the request id of a write. An empty id is replaced by a new one.
 type Write struct {
@@ -63,10 +71,13 @@ type call struct {
 	file         io.Reader // the body, instead of the JSON in body; such a call is never repeated
 	write        *Write
 	reason       string // of a call that writes nothing
+	isWhole      bool   // the answer is no stream
+	isResumed    bool   // the answer is a stream, which the caller opens again if it breaks
 }
 
 // do sends the call, repeats it after temporary errors, and decodes the answer into out.
 func (c *Client) do(ctx context.Context, req call, out any) error {
+	req.isWhole = true
 	resp, err := c.send(ctx, req)
 	if err != nil {
 		return err
@@ -132,6 +143,12 @@ func encode(body any) ([]byte, error) {
 }
 
 func (c *Client) once(ctx context.Context, req call, payload []byte) (*http.Response, error) {
+	if c.roster != nil {
+		return c.roster.exchange(ctx, req, func(ctx context.Context, member *Client) (*http.Response, error) {
+			return member.once(ctx, req, payload)
+		})
+	}
+
 	target := c.base + req.path
 	if len(req.query) > 0 {
 		target += "?" + req.query.Encode()
@@ -159,6 +176,9 @@ func (c *Client) once(ctx context.Context, req call, payload []byte) (*http.Resp
 	if err != nil {
 		return nil, c.transportError(ctx, req, err)
 	}
+	if resp.StatusCode < 300 && req.isWhole {
+		return c.readWhole(ctx, req, resp)
+	}
 	if resp.StatusCode < 300 {
 		return resp, nil
 	}
@@ -171,8 +191,8 @@ func (c *Client) transportError(ctx context.Context, req call, err error) error 
 	if ctx.Err() != nil {
 		return fmt.Errorf("%s %s: %w", req.method, req.path, ctx.Err())
 	}
-	if e, ok := core.AsError(err); ok { // the check of the certificate has failed
-		return e
+	if refusal := c.certificateError(err); refusal != nil {
+		return refusal
 	}
 	if cause := dialCause(err); cause != nil {
 		return c.dialError(cause)

@@ -15,12 +15,12 @@ func (c *Client) ClusterInit(ctx context.Context, w Write, name string) (core.Jo
 	if name != "" {
 		body["name"] = name
 	}
-	return post[core.Joined](ctx, c, http.MethodPost, "/v1/cluster/init", w, body)
+	return post[core.Joined](ctx, c.namedNode(), http.MethodPost, "/v1/cluster/init", w, body)
 }
 
 // ClusterJoin makes this node a member of the cluster that has issued the token.
 func (c *Client) ClusterJoin(ctx context.Context, w Write, token string) (core.Joined, error) {
-	return post[core.Joined](ctx, c, http.MethodPost, "/v1/cluster/join", w, map[string]any{"token": token})
+	return post[core.Joined](ctx, c.namedNode(), http.MethodPost, "/v1/cluster/join", w, map[string]any{"token": token})
 }
 
 // ClusterStatus reads the members with their state, and the risks for the cluster.
@@ -53,7 +53,7 @@ func (c *Client) RevokeJoinToken(ctx context.Context, w Write, id string) (core.
 
 // ClusterLeave removes this node from its cluster.
 func (c *Client) ClusterLeave(ctx context.Context, w Write, drain bool) (core.Applied, error) {
-	return c.write(ctx, http.MethodPost, "/v1/cluster/leave", w, map[string]any{"drain": drain})
+	return c.namedNode().write(ctx, http.MethodPost, "/v1/cluster/leave", w, map[string]any{"drain": drain})
 }
 
 // RemoveMember removes a lost node from the cluster. With force it also removes one that still answers.

@@ -68,7 +68,7 @@ func (e *Events) query() url.Values {
 // noticesOnce yields the notices of one connection, and sets e.After to the last one. complete reports that the caller
 // needs no more, or that there are no more.
 func (c *Client) noticesOnce(ctx context.Context, e *Events, yield func(core.Notice) bool) (complete bool, err error) {
-	resp, err := c.once(ctx, call{method: http.MethodGet, path: "/v1/events", query: e.query()}, nil)
+	resp, err := c.once(ctx, call{method: http.MethodGet, path: "/v1/events", query: e.query(), isResumed: true}, nil)
 	if err != nil {
 		return false, err
 	}
@@ -101,7 +101,7 @@ func (c *Client) noticesOnce(ctx context.Context, e *Events, yield func(core.Not
 
 // Metrics reads a node's metrics in Prometheus' text format.
 func (c *Client) Metrics(ctx context.Context) ([]byte, error) {
-	resp, err := c.send(ctx, call{method: http.MethodGet, path: "/metrics"})
+	resp, err := c.namedNode().send(ctx, call{method: http.MethodGet, path: "/metrics"})
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +115,7 @@ func (c *Client) Metrics(ctx context.Context) ([]byte, error) {
 
 // Debug writes a node's diagnostics bundle, a gzipped tar, to w.
 func (c *Client) Debug(ctx context.Context, w io.Writer) error {
-	resp, err := c.send(ctx, call{method: http.MethodGet, path: "/v1/debug"})
+	resp, err := c.namedNode().send(ctx, call{method: http.MethodGet, path: "/v1/debug"})
 	if err != nil {
 		return err
 	}

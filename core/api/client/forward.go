@@ -33,13 +33,15 @@ func (c *Client) Forward(ctx context.Context, w Write, service, port string) (*F
 	}
 
 	f := &Forward{
-		Forward: *cmp.Or(run.Forward, &core.Forward{}), client: c.withoutHTTP2(),
-		path: "/v1/forwards/" + url.PathEscape(service) + "/" + url.PathEscape(run.Run),
+		Forward: *cmp.Or(run.Forward, &core.Forward{}),
+		path:    "/v1/forwards/" + url.PathEscape(service) + "/" + url.PathEscape(run.Run),
 	}
-	resp, err := c.send(ctx, call{method: http.MethodGet, path: f.path}) //nolint:bodyclose // Close does that
+	hold := call{method: http.MethodGet, path: f.path, isResumed: true}
+	resp, err := c.send(ctx, hold) //nolint:bodyclose // Close does that
 	if err != nil {
 		return nil, err
 	}
+	f.client = c.lastNode().withoutHTTP2()
 	f.hold, f.lines = resp.Body, json.NewDecoder(resp.Body)
 	return f, nil
 }

@@ -12,8 +12,12 @@ import (
 // request's. The caller must authenticate the requests.
 func (c *Client) Proxy() http.Handler {
 	scheme, host, _ := strings.Cut(c.base, "://")
+	transport := c.http.Transport
+	if c.roster != nil {
+		transport = c.roster
+	}
 	return &httputil.ReverseProxy{
-		Transport: c.http.Transport, FlushInterval: -1,
+		Transport: transport, FlushInterval: -1,
 		ErrorLog: log.New(io.Discard, "", 0), // the response shows the error
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.Out.URL.Scheme, r.Out.URL.Host, r.Out.Host = scheme, host, ""

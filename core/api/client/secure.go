@@ -22,7 +22,11 @@ const PinnedProtocol = "instar-pinned"
 
 // Options are the address of a daemon, and the credentials for it.
 type Options struct {
-	Address string // unix:///PATH, https://HOST:PORT or http://HOST:PORT
+	// Address is unix:///PATH, https://HOST:PORT or http://HOST:PORT. Commas separate the https addresses of several
+	// members of one cluster: the client prefers the first, and goes on at another if that fails.
+	Address string
+	// Members are further addresses; nil: the client does not look for any.
+	Members *Members
 	// Token is sent with every request; empty: none. It is never sent without encryption, except to this machine.
 	Token string
 	// CA has the certificates of the cluster's CA in PEM. The server must have a node certificate of it; its host name
@@ -39,6 +43,17 @@ type Options struct {
 
 // Open returns a client. It does not connect yet.
 func Open(o Options) (*Client, error) {
+	if o.Members != nil && o.CA == "" && o.CADigest == "" {
+		return nil, core.Errorf(core.CodeInvalid, "without the CA of a cluster, its members cannot be verified")
+	}
+	isList := strings.HasPrefix(o.Address, "http") && strings.Contains(o.Address, ",")
+	if isList || o.Members != nil {
+		return openCluster(o)
+	}
+	return openOne(o)
+}
+
+func openOne(o Options) (*Client, error) {
 	e, err := parseAddress(o.Address)
 	if err != nil {
 		return nil, err
@@ -172,8 +187,35 @@ type Authority struct {
 }
 
 // Inspect returns the CA of a server's cluster. It cannot verify it: the caller must compare the digest with one from a
-// trusted source before it sends credentials. Inspect itself makes only a TLS handshake.
+// trusted source before it sends credentials. Inspect itself makes only a TLS handshake. Of several addresses, the
+// first that shows a CA counts.
 func Inspect(ctx context.Context, address string) (Authority, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	addresses := strings.Split(address, ",")
+	found, failures := make(chan Authority, len(addresses)), make(chan error, len(addresses))
+	for _, one := range addresses {
+		go func() {
+			if authority, err := inspectOne(ctx, strings.TrimSpace(one)); err == nil {
+				found <- authority
+			} else {
+				failures <- err
+			}
+		}()
+	}
+
+	var last error
+	for range addresses {
+		select {
+		case authority := <-found:
+			return authority, nil
+		case last = <-failures:
+		}
+	}
+	return Authority{}, last
+}
+
+func inspectOne(ctx context.Context, address string) (Authority, error) {
 	e, err := parseAddress(address)
 	if err != nil {
 		return Authority{}, err

@@ -109,7 +109,7 @@ func (c *Client) SaveSnapshot(ctx context.Context, w Write, to string, artifacts
 func (c *Client) SaveSnapshotParts(
 	ctx context.Context, w Write, to string, parts core.SnapshotParts,
 ) (core.SnapshotSaved, error) {
-	return post[core.SnapshotSaved](ctx, c, http.MethodPost, "/v1/snapshots", w, struct {
+	return post[core.SnapshotSaved](ctx, c.nodeWith(to), http.MethodPost, "/v1/snapshots", w, struct {
 		To        string `json:"to"`
 		Artifacts bool   `json:"artifacts"`
 		Volumes   bool   `json:"volumes"`
@@ -119,7 +119,8 @@ func (c *Client) SaveSnapshotParts(
 
 // Snapshots lists the snapshots in a directory of the node, or in a bucket.
 func (c *Client) Snapshots(ctx context.Context, in string, all bool) ([]core.SnapshotFile, error) {
-	out, err := get[core.SnapshotList](ctx, c, "/v1/snapshots", url.Values{"in": {in}, "all": {strconv.FormatBool(all)}})
+	query := url.Values{"in": {in}, "all": {strconv.FormatBool(all)}}
+	out, err := get[core.SnapshotList](ctx, c.nodeWith(in), "/v1/snapshots", query)
 	return out.Items, err
 }
 
@@ -128,7 +129,7 @@ func (c *Client) PruneSnapshots(
 	ctx context.Context, w Write, in string, keep int, keepFor core.Duration,
 ) ([]core.SnapshotFile, error) {
 	body := map[string]any{"in": in, "keep": keep, "keep_for": keepFor}
-	out, err := post[core.SnapshotList](ctx, c, http.MethodPost, "/v1/snapshots/prune", w, body)
+	out, err := post[core.SnapshotList](ctx, c.nodeWith(in), http.MethodPost, "/v1/snapshots/prune", w, body)
 	return out.Items, err
 }
 
@@ -138,14 +139,14 @@ func (c *Client) VerifySnapshot(
 ) (core.SnapshotReport, error) {
 	var out core.SnapshotReport
 	body := map[string]any{"file": file, "keys": keys, "deep": deep}
-	err := c.do(ctx, call{method: http.MethodPost, path: "/v1/snapshots/verify", body: body}, &out)
+	err := c.nodeWith(file).do(ctx, call{method: http.MethodPost, path: "/v1/snapshots/verify", body: body}, &out)
 	return out, err
 }
 
 // Drill makes the node restore the newest snapshot into a temporary directory, as a test.
 func (c *Client) Drill(ctx context.Context, in string, keys []string) (core.SnapshotReport, error) {
 	var out core.SnapshotReport
-	err := c.do(ctx, call{
+	err := c.nodeWith(in).do(ctx, call{
 		method: http.MethodPost, path: "/v1/snapshots/drill", body: map[string]any{"in": in, "keys": keys},
 	}, &out)
 	return out, err
@@ -206,7 +207,8 @@ func (c *Client) RestoreWith(
 		query.Set("from", from)
 	}
 	var out core.Receipt
-	err := c.do(ctx, call{method: http.MethodPost, path: "/v1/restore", query: query, file: file, write: &w}, &out)
+	req := call{method: http.MethodPost, path: "/v1/restore", query: query, file: file, write: &w}
+	err := c.namedNode().do(ctx, req, &out)
 	return out, err
 }
 

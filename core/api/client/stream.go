@@ -25,9 +25,9 @@ const maxLine = 8 << 20
 // tail is the maximum number of existing lines; 0: all.
 func (c *Client) Logs(ctx context.Context, instance string, follow bool, tail int) iter.Seq2[core.LogLine, error] {
 	q := url.Values{"follow": {strconv.FormatBool(follow)}, "tail": {strconv.Itoa(tail)}}
-	return decodeLines[core.LogLine](ctx, c, instance, call{
+	return c.logLines(ctx, instance, call{
 		method: http.MethodGet, path: "/v1/instances/" + url.PathEscape(instance) + "/logs", query: q,
-	})
+	}, follow)
 }
 
 // EndedLogs returns the last output of the instances of a service that were destroyed last; of one, unless instance is
@@ -77,7 +77,7 @@ func decodeLines[T any](ctx context.Context, c *Client, what string, req call) i
 				return
 			}
 			if err != nil {
-				yield(line, fmt.Errorf("logs of %s: %w", what, err))
+				yield(line, fmt.Errorf("logs of %s: %w", what, brokenStreamError{err}))
 				return
 			}
 			if !yield(line, nil) {
@@ -133,7 +133,7 @@ func (c *Client) watchOnce(ctx context.Context, w *Watch, yield func(core.Event)
 	if w.Service != "" {
 		q.Set("service", w.Service)
 	}
-	resp, err := c.once(ctx, call{method: http.MethodGet, path: "/v1/watch", query: q}, nil)
+	resp, err := c.once(ctx, call{method: http.MethodGet, path: "/v1/watch", query: q, isResumed: true}, nil)
 	if err != nil {
 		return true, err
 	}

@@ -67,8 +67,8 @@ func (c *Client) TaskLogs(ctx context.Context, service, task, run string, follow
 	path, query := runsPath(service, task)+"/"+url.PathEscape(run)+"/logs", url.Values{
 		"follow": {strconv.FormatBool(follow)},
 	}
-	return decodeLines[core.LogLine](ctx, c, "task "+task+" of "+service,
-		call{method: http.MethodGet, path: path, query: query})
+	return c.logLines(ctx, "task "+task+" of "+service,
+		call{method: http.MethodGet, path: path, query: query}, follow)
 }
 
 func taskPath(service, task string) string {

@@ -21,6 +21,8 @@ type Whoami struct {
 	Permissions []core.Permission `json:"permissions,omitempty"`
 	// LimitReads: the caller reads only what belongs to its services.
 	LimitReads bool `json:"limit_reads,omitempty"`
+	// Voters are the members at which a client can go on; empty for an older node, or one without a cluster.
+	Voters []Voter `json:"voters,omitempty"`
 }
 
 // Whoami returns the principal and the role of the caller.

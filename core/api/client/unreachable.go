@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io/fs"
 	"net"
@@ -33,12 +34,27 @@ func (c *Client) dialError(cause error) error {
 		where = "unix://" + packageSocket + " or " + where // Discover has looked there first
 	}
 	err := core.Errorf(core.CodeUnavailable, "no instard answers at %s: %w", where, unreachable{cause})
+	if c.isOneOfMany {
+		return err.WithHint("this request is for one node, so no other member answers it; name another node with -address")
+	}
 	if c.unix || isPrivate(c.endpoint) {
 		return err.WithHint("start it (systemctl start instard; to try it out: instard -dev -data-dir DIR), or say "+
 			"where it is with -address or %s", EnvAddress)
 	}
 	return err.WithHint("check that instard runs there, that the api block of its configuration has this address as " +
 		"listen, and that no firewall is in between")
+}
+
+// certificateError explains that the check of a server's certificate has failed. It returns nil for other errors.
+func (c *Client) certificateError(err error) error {
+	if e, ok := core.AsError(err); ok {
+		return e
+	}
+	if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		return core.Errorf(core.CodeDenied, "the certificate of %s is not trusted: %w", c.address, e.Err).
+			WithHint("instar login %s; or set INSTAR_CA_DIGEST to the digest that `instar whoami` prints on a node", c.address)
+	}
+	return nil
 }
 
 // socketDenied explains which accounts may use a socket.

@@ -82,6 +82,7 @@ type Whoami struct {
 	LimitReads  bool              `json:"limit_reads,omitempty"` // the caller reads only what belongs to its services
 
 	Members []string `json:"members,omitempty" doc:"The members of the ensembles among services"`
+	Voters  []Voter  `json:"voters,omitempty" doc:"The voters of the cluster"`
 }
 
 type createTokenInput struct {
@@ -141,7 +142,7 @@ func (h *Tokens) whoami(ctx context.Context, _ *struct{}) (Whoami, error) {
 	}
 	return Whoami{
 		Principal: c.Principal, Role: c.Role, Services: c.Services, Permissions: c.Permissions, LimitReads: c.LimitReads,
-		Node: h.Node, Origin: h.Origin(), CA: cluster.CA, Members: members,
+		Node: h.Node, Origin: h.Origin(), CA: cluster.CA, Members: members, Voters: listVoters(h.State.View()),
 	}, nil
 }
 

@@ -2,10 +2,12 @@ package access
 
 import (
 	"github.com/urfave/cli/v2"
+	"strings"
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
+	"github.com/instarhq/instar/core/api/client"
 )
 
 func (u commands) contextCommand() *cli.Command {
@@ -41,6 +43,8 @@ type contextView struct {
 	CA          bool   `json:"ca"` // the cluster's CA is pinned
 	Token       bool   `json:"token"`
 	Certificate bool   `json:"certificate"`
+
+	Voters []client.Voter `json:"voters,omitempty"`
 }
 
 func viewContext(s connect.Contexts, name string) (contextView, error) {
@@ -51,7 +55,7 @@ func viewContext(s connect.Contexts, name string) (contextView, error) {
 	current, err := s.Current()
 	return contextView{
 		Name: name, Address: c.Address, Current: name == current, CA: c.CA != "", Token: c.Token != "",
-		Certificate: c.Certificate != "",
+		Certificate: c.Certificate != "", Voters: c.Voters,
 	}, err
 }
 
@@ -140,6 +144,9 @@ func (u commands) contextShow(c *cli.Context) error {
 	}
 	return u.Show(c, v, func() error {
 		u.Say("context   %s\naddress   %s\n", v.Name, v.Address)
+		for _, voter := range v.Voters {
+			u.Say("voter     %s  %s\n", voter.Node, strings.Join(voter.Addresses, " "))
+		}
 		if credential := v.credential(); credential != "" {
 			u.Say("login by  %s\n", credential)
 		}

@@ -66,7 +66,7 @@ func (u commands) login(c *cli.Context) error {
 		return err
 	}
 	if s.CA != "" && len(who.CA) > 0 {
-		s.CA = strings.Join(who.CA, "") // all valid ones: the CA may be changing
+		s.Learn(&who)
 	}
 	name := c.String("name")
 	if name == "" {
@@ -77,7 +77,7 @@ func (u commands) login(c *cli.Context) error {
 		return err
 	}
 	if earlier, err := store.Load(name); err == nil && earlier.Trusts(who.CA) {
-		s.SSH = earlier.SSH
+		s.SSH, s.Others = earlier.SSH, earlier.Others
 	}
 	if err := store.Save(name, s); err != nil {
 		return err

@@ -35,13 +35,20 @@ func Client(c *cli.Context) (*client.Client, error) {
 }
 
 // target finds the address of the daemon and the credentials for it: flags first, then the environment, then the
-// current context, then the usual sockets. The secrets of a context are sent only to the address of that context.
+// current context, then the usual sockets. The secrets of a context are sent only to its address and its voters.
 func target(c *cli.Context) (client.Options, error) {
-	login, err := ChosenLogin(c)
+	name, options, err := chosen(c)
+	switch {
+	case err != nil:
+	case name == "":
+		options = optionsAt(c, options.Address)
+	default:
+		options, err = optionsOf(name)
+	}
 	if err != nil {
 		return client.Options{}, err
 	}
-	options := login.Options()
+
 	err = environment(&options)
 	return options, err
 }

@@ -25,15 +25,20 @@ type Login struct {
 	Key         string `json:"key,omitempty"`         // PEM
 	// SSH has the ssh destination of each node that instar cluster up has seen.
 	SSH map[string]string `json:"ssh,omitempty"`
+	// Voters and Others are where commands go on if Address fails; see client.Members.
+	Voters []client.Voter `json:"voters,omitempty"`
+	Others []string       `json:"others,omitempty"`
+	// VotersOnly: Address was a voter's own. Its machine gets no credentials after it has been removed.
+	VotersOnly bool `json:"voters_only,omitempty"`
 }
 
 // Trusts reports whether the login has one of these CAs, and so belongs to their cluster.
-func (s Login) Trusts(authorities []string) bool {
+func (s *Login) Trusts(authorities []string) bool {
 	return slices.ContainsFunc(authorities, func(ca string) bool { return strings.Contains(s.CA, ca) })
 }
 
-// Options returns the options of a client that uses the login.
-func (s Login) Options() client.Options {
+// Options returns the options of a client that uses only the address of the login.
+func (s *Login) Options() client.Options {
 	return client.Options{Address: s.Address, CA: s.CA, Token: s.Token, Certificate: s.Certificate, Key: s.Key}
 }
 

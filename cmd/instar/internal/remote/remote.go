@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -55,6 +56,14 @@ func Destinations(arguments []string) ([]string, error) {
 		out = append(out, scheme+user+host)
 	}
 	return out, nil
+}
+
+// Host returns the name or the IP address in a destination.
+func Host(destination string) string {
+	if u, err := url.Parse(destination); err == nil && u.Scheme == "ssh" {
+		return u.Hostname()
+	}
+	return destination[strings.LastIndex(destination, "@")+1:]
 }
 
 // Script is a shell script, which ends at its first failure.

@@ -44,6 +44,7 @@ type forwarding struct {
 
 	mu      sync.RWMutex // new connections wait while the port is opened again
 	current *client.Forward
+	lost    chan struct{} // closed when current is replaced
 }
 
 func (u commands) forward(c *cli.Context, api *client.Client) error {
@@ -82,6 +83,7 @@ func (u commands) forward(c *cli.Context, api *client.Client) error {
 		return err
 	}
 
+	f.lost = make(chan struct{})
 	go f.accept(c.Context, listener)
 	return f.keepOpen(c.Context)
 }
@@ -126,6 +128,8 @@ func (f *forwarding) reopen(ctx context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	_ = f.current.Close() // its connection has ended
+	close(f.lost)
+	f.lost = make(chan struct{})
 
 	for began := time.Now(); ; {
 		next, err := f.api.Forward(ctx, client.Write{Reason: f.c.String("reason")}, f.service, f.port)
@@ -158,8 +162,19 @@ func (f *forwarding) accept(ctx context.Context, listener net.Listener) {
 
 func (f *forwarding) carry(ctx context.Context, local net.Conn) {
 	f.mu.RLock()
-	current := f.current
+	current, lost := f.current, f.lost
 	f.mu.RUnlock()
+
+	// A dead node cannot end the connection, and the program would wait instead of connecting again.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		select {
+		case <-lost:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
 
 	remote, err := current.Dial(ctx)
 	if err == nil {

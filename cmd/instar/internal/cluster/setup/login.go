@@ -8,9 +8,11 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
+	"github.com/instarhq/instar/cmd/instar/internal/remote"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 )
@@ -34,17 +36,20 @@ func (s *session) login(ctx context.Context, plan *upPlan, status *core.ClusterS
 		return "", err
 	}
 	login.CA, login.SSH = strings.Join(who.CA, ""), destinationsOf(status, plan, login.SSH)
-	var addresses []string
-	for _, n := range plan.Nodes {
-		if api := n.apiURL(); api != "" {
-			addresses = append(addresses, api)
-		}
-	}
+	addresses := plan.apiURLs()
 	if len(addresses) == 0 {
 		return "", fmt.Errorf("the cluster runs, but a login needs listen = \":%d\" in the api block of %s on a node",
 			apiPort, configFile)
 	}
-	isReached, isRefused := chooseAddress(ctx, &login, addresses)
+	answering := findAnswering(ctx, login.CA, who.Voters, slices.Concat([]string{login.Address}, addresses, login.Others))
+	isReached := len(answering) > 0
+	login.Address, login.Others, login.VotersOnly = tunnelAddress, answering, len(who.Voters) > 0 && isReached
+	if isReached {
+		login.Address = answering[0]
+	}
+	login.Learn(who)
+
+	isRefused := isReached && core.CodeOf(tryLogin(ctx, login.Options())) == core.CodeDenied
 	if isRefused || login.Token == "" && login.Key == "" {
 		token, err := s.shell.Run(ctx, first.destination,
 			first.command("token", "create", "-role", "admin", "-q", tokenName()))
@@ -70,20 +75,40 @@ func (s *session) login(ctx context.Context, plan *upPlan, status *core.ClusterS
 	return name, store.Use(name)
 }
 
-// apiURL returns where the node serves the API to other machines; empty: nowhere.
-func (n *nodePlan) apiURL() string {
+// apiURLs returns where the nodes may serve the API to other machines.
+func (p *upPlan) apiURLs() (addresses []string) {
+	for _, n := range p.Nodes {
+		addresses = append(addresses, n.apiURLs()...)
+	}
+	return addresses
+}
+
+// apiURLs returns the address in the cluster, and those of ssh: with two network cards or a NAT, this machine may reach
+// only the latter.
+func (n *nodePlan) apiURLs() (addresses []string) {
 	listen := n.machine.config.api
 	if slices.Contains(n.Steps, stepConfigure) {
 		listen = fmt.Sprint(":", apiPort)
 	}
 	host, port, err := net.SplitHostPort(listen)
-	if err == nil && (host == "" || net.ParseIP(host).IsUnspecified()) {
-		host, _, err = net.SplitHostPort(n.Address)
-	}
 	if err != nil {
-		return ""
+		return nil
 	}
-	return "https://" + net.JoinHostPort(host, port)
+
+	hosts := []string{host}
+	if host == "" || net.ParseIP(host).IsUnspecified() {
+		hosts[0], _, _ = net.SplitHostPort(n.Address)
+		if n.machine.reachedAt.IsGlobalUnicast() {
+			hosts = append(hosts, n.machine.reachedAt.String())
+		}
+		hosts = append(hosts, remote.Host(n.machine.destination))
+	}
+	for _, host := range hosts {
+		if host != "" {
+			addresses = append(addresses, "https://"+net.JoinHostPort(host, port))
+		}
+	}
+	return addresses
 }
 
 // findContext returns the context of the cluster with these CAs, or a free name. Many clusters are called main, and
@@ -118,26 +143,32 @@ func destinationsOf(status *core.ClusterStatus, plan *upPlan, saved map[string]s
 	return out
 }
 
-// chooseAddress keeps the address of a login if it answers. Otherwise it sets the first one that does, or the tunnel.
-func chooseAddress(ctx context.Context, login *connect.Login, addresses []string) (isReached, isRefused bool) {
-	if login.Address != "" {
-		addresses = append([]string{login.Address}, addresses...)
-	}
-	for _, address := range addresses[:min(len(addresses), maxVoters)] {
-		login.Address = address
-		err := tryLogin(ctx, login)
-		if err == nil || core.CodeOf(err) == core.CodeDenied {
-			return true, err != nil
+// findAnswering returns the addresses at which a voter answers, in their order. It sends no credentials.
+func findAnswering(ctx context.Context, authorities string, voters []client.Voter, addresses []string) []string {
+	answering := make([]string, len(addresses))
+	var group sync.WaitGroup
+	for i, address := range addresses {
+		if !strings.HasPrefix(address, "https://") || slices.Index(addresses, address) < i {
+			continue
 		}
+		group.Go(func() {
+			options := client.Options{Address: address, CA: authorities}
+			if len(voters) > 0 { // older nodes name none
+				options.Members = &client.Members{Voters: voters, VotersOnly: true, Stay: true}
+			}
+			if tryLogin(ctx, options) == nil {
+				answering[i] = address
+			}
+		})
 	}
-	login.Address = tunnelAddress
-	return false, false
+	group.Wait()
+	return slices.DeleteFunc(answering, func(address string) bool { return address == "" })
 }
 
-func tryLogin(ctx context.Context, login *connect.Login) error {
+func tryLogin(ctx context.Context, login client.Options) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	api, err := client.Open(login.Options())
+	api, err := client.Open(login)
 	if err != nil {
 		return err
 	}
