@@ -64,7 +64,7 @@ func Check(f *Facts) (out []core.Risk) {
 	for i := range status.Addresses {
 		out = append(out, ofAddress(&status.Addresses[i])...)
 	}
-	return slices.Concat(out, targets.Risks(v), f.ofComparisons(), f.ofBackups())
+	return slices.Concat(out, targets.Risks(v), ofUnencrypted(v), f.ofComparisons(), f.ofBackups())
 }
 
 // CheckStandalone is Check for a node that is no member of a cluster. That it is alone is a choice of its operator, so
@@ -84,7 +84,7 @@ func CheckStandalone(v *state.View, node string, now time.Time) []core.Risk {
 	for _, address := range state.StandaloneAddresses(v) {
 		out = append(out, ofAddress(&address)...)
 	}
-	return slices.Concat(out, targets.Risks(v), f.ofBackups())
+	return slices.Concat(out, targets.Risks(v), ofUnencrypted(v), f.ofBackups())
 }
 
 func finding(severity core.Severity, hint, format string, args ...any) []core.Risk {
