@@ -222,6 +222,7 @@ func TestProxyKeepsConnectionsThatNeedIt(t *testing.T) {
 		"no direct port": {change: func(_ *rig, p *sdk.Pool) { p.Direct = false }, want: "1 by proxy"},
 		"another node":   {change: func(_ *rig, p *sdk.Pool) { p.Preferred = nil }, want: "1 by proxy"},
 		"no weight":      {change: func(_ *rig, p *sdk.Pool) { p.Weight = 0 }, want: "ended"},
+		"a limit":        {config: `{"max_connections": 8}`, want: "1 by proxy"},
 		"a balancer":     {config: `{"proxy_protocol_from": ["192.0.2.0/24"]}`, want: "1 by proxy"},
 		"allow": {want: "ended", change: func(r *rig, _ *sdk.Pool) {
 			r.route.Filters = &sdk.Filters{Allow: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}}

@@ -75,5 +75,10 @@ func (s *Server) IsBridgeOnly() bool { return s.settings.Load().Access.BridgeOnl
 // AdmitsAll reports whether the listeners serve every client, and expect nothing from it but its own data.
 func (s *Server) AdmitsAll() bool {
 	settings := s.settings.Load()
+
+	// The default limit protects the proxy itself. Another one may protect the programs behind it.
+	if settings.MaxConnections != DefaultSettings().MaxConnections {
+		return false
+	}
 	return !settings.Access.BridgeOnly && settings.Access.Routes == nil && len(settings.ProxyProtocolFrom) == 0
 }
