@@ -275,8 +275,7 @@ func (d *direct) definition(table string) string {
 	return fmt.Sprintf(directFormat, table, &sources, bridgeNames, routedNames) + d.guardDefinition(table)
 }
 
-// forgetEnded deletes the translations of connections to instances that have ended or are lost. The next packet of such
-// a connection gets a reset, so its client does not wait for a dead machine. The caller holds table.mu.
+// forgetEnded resets the connections to instances that have ended or are lost. The caller holds table.mu.
 func (l *Links) forgetEnded() error {
 	l.mu.Lock()
 	if d := directOf(l.saved); d != nil {
@@ -296,8 +295,5 @@ func (l *Links) forgetEnded() error {
 	if len(ended) == 0 {
 		return nil
 	}
-	return forgetFlows(func(f flow) bool {
-		isName := routedNames.Contains(f.called) || bridgeNames.Contains(f.called)
-		return isName && ended[f.reached]
-	})
+	return resetCalls(ended)
 }

@@ -21,13 +21,16 @@ const (
 	tupleIP, tupleProtocol         = 1, 2
 	ipSource, ipDestination        = 1, 2
 	protocolNumber, protocolSource = 1, 2
+	protocolDestination            = 3
 )
 
 // flow is a connection that the kernel tracks.
 type flow struct {
-	isUDP   bool
-	called  netip.Addr
-	reached netip.AddrPort // after the translation
+	isUDP      bool
+	caller     netip.AddrPort
+	called     netip.Addr
+	calledPort uint16
+	reached    netip.AddrPort // after the translation
 }
 
 func parseFlow(attributes []byte) (f flow) {
@@ -35,11 +38,21 @@ func parseFlow(attributes []byte) (f flow) {
 	f.isUDP = len(protocol) == 1 && protocol[0] == unix.IPPROTO_UDP
 	f.called, _ = netip.AddrFromSlice(attribute(attributes, flowOriginal, tupleIP, ipDestination))
 
-	reached, _ := netip.AddrFromSlice(attribute(attributes, flowReply, tupleIP, ipSource))
-	if port := attribute(attributes, flowReply, tupleProtocol, protocolSource); len(port) == 2 {
-		f.reached = netip.AddrPortFrom(reached, binary.BigEndian.Uint16(port))
-	}
+	f.calledPort = flowPort(attributes, flowOriginal, protocolDestination)
+	f.caller, f.reached = flowSource(attributes, flowOriginal), flowSource(attributes, flowReply)
 	return f
+}
+
+func flowSource(attributes []byte, direction uint16) netip.AddrPort {
+	ip, _ := netip.AddrFromSlice(attribute(attributes, direction, tupleIP, ipSource))
+	return netip.AddrPortFrom(ip, flowPort(attributes, direction, protocolSource))
+}
+
+func flowPort(attributes []byte, direction, end uint16) uint16 {
+	if port := attribute(attributes, direction, tupleProtocol, end); len(port) == 2 {
+		return binary.BigEndian.Uint16(port)
+	}
+	return 0
 }
 
 // forgetFormerSiblings deletes the UDP flows to the addresses of names that do not lead to the current siblings.

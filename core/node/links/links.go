@@ -142,6 +142,7 @@ func (l *Links) Run(ctx context.Context) error {
 	var group sync.WaitGroup
 	defer group.Wait()
 	group.Go(func() { l.keepTable(ctx) })
+	group.Go(func() { l.resetLostCalls(ctx) })
 	needed, warned := false, map[string]bool{}
 	for _, route := range state.Routes.All(l.cfg.State.View()) {
 		needed = needed || route.Spec.Link != nil

@@ -1,0 +1,70 @@
+package cluster
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/instarhq/instar/e2e/harness"
+	"github.com/instarhq/instar/e2e/soak"
+	"github.com/instarhq/instar/sdk/kit/waittest"
+)
+
+// tickingServer prints a line each second to each client.
+const tickingServer = `service "db" {
+  instances = "single"
+  constraint {
+    attribute = "node.name"
+    value     = "n2"
+  }
+  compute "process" {
+    command = ["/bin/busybox", "nc", "-ll", "-p", "6400", "-e", "/bin/sh", "-c", "while echo tick; do sleep 1; done"]
+  }
+  port "sql" {
+    number = 6400
+    direct = true
+  }
+  health "tcp" { healthy_for = "1s" }
+  rollout { bake = "0s" }
+}
+`
+
+// silentClient keeps one connection, and never sends anything.
+const silentClient = `service %[1]q {
+  %[2]s
+  names = { db = "db" }
+  grace = "1s"
+  constraint {
+    attribute = "node.name"
+    value     = "n1"
+  }
+  compute %[1]q {
+    command = ["/bin/busybox", "sh", "-c", "sleep 9999 | { nc db 6400; echo connection ended; }"]
+  }
+  rollout { bake = "0s" }
+}
+`
+
+func TestConnectionsToADeadNodeEnd(t *testing.T) {
+	soak.Only(t)
+	const targets = "compute \"process\" \"local\" {}\ntraffic \"proxy\" \"local\" {}\n"
+	p := newPair(t, targets+`compute "docker" "local" { endpoint = "ENGINE" }`, targets)
+	p.apply(tickingServer)
+	p.apply(tickingServer + fmt.Sprintf(silentClient, "process", "") +
+		fmt.Sprintf(silentClient, "docker", `artifact { source = "BUSYBOX" }`))
+	count := func(client, text string) int { return strings.Count(p.must("logs", "-tail", "9999", client), text) }
+	await := func(text string, least int) {
+		for _, client := range []string{"process", "docker"} {
+			waittest.Until(t, client+" prints "+text, func() bool { return count(client, text) >= least })
+		}
+	}
+	await("tick", 1)
+
+	// The machine lives without its instard, so the connections must stay.
+	harness.FailOn(t, p.Nodes[1].Kill())
+	waittest.Until(t, "n2 is down", func() bool { return strings.Contains(p.must("node", "list"), "down") })
+	await("tick", count("process", "tick")+8)
+
+	harness.FailOn(t, p.lab.Unplug(t.Context(), 2, true))
+	await("connection ended", 1)
+}
