@@ -16,6 +16,12 @@ import (
 
 var cloudflareTokenRE = regexp.MustCompile(`^[\w-]+$`)
 
+// The library has the status and the codes of an answer only in the text of its error.
+var (
+	cloudflareDuplicateRE = regexp.MustCompile(`\bCode:8105[78]\b`) // an identical record exists
+	cloudflareRefusalRE   = regexp.MustCompile(`\bHTTP 40[13]\b|\bCode:(6003|9109|10000)\b`)
+)
+
 // changeAtCloudflare adds or removes one TXT record by Cloudflare's API.
 func (r *challengeRecord) changeAtCloudflare(ctx context.Context, add bool) error {
 	text, err := textfile.Read(r.KeyFile) // for each change, so a new token needs no restart
@@ -38,12 +44,14 @@ func (r *challengeRecord) changeAtCloudflare(ctx context.Context, add bool) erro
 		zone := strings.TrimSuffix(r.name[label:], ".")
 		record := libdns.TXT{Name: libdns.RelativeName(r.name, zone), TTL: recordTTL * time.Second, Text: r.value}
 		_, err := change(ctx, zone, []libdns.Record{record})
-		if err == nil {
+		switch {
+		case err == nil, cloudflareDuplicateRE.MatchString(err.Error()): // an interrupted order has left it
 			return nil
-		}
-		if !strings.HasPrefix(err.Error(), "expected 1 zone, got 0") {
+		case cloudflareRefusalRE.MatchString(err.Error()):
 			return fmt.Errorf("api.cloudflare.com: %w; the token in %s needs the permissions Zone:Read and DNS:Edit",
 				err, r.KeyFile)
+		case !strings.HasPrefix(err.Error(), "expected 1 zone, got 0"):
+			return fmt.Errorf("api.cloudflare.com: %w", err)
 		}
 	}
 	return fmt.Errorf("the token in %s sees no zone with this name at Cloudflare", r.KeyFile)

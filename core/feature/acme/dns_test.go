@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
@@ -41,6 +42,8 @@ func (s *standIn) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 
 	switch id, isOne := strings.CutPrefix(r.URL.Path, records+"/"); {
+	case r.Header.Get("Authorization") == "Bearer offline":
+		return nil, syscall.ENETUNREACH
 	case r.URL.Host != "api.cloudflare.com" || r.Header.Get("Authorization") != "Bearer right":
 		w.WriteHeader(http.StatusForbidden)
 		fmt.Fprint(w, `{"success": false, "errors": [{"code": 9109, "message": "Invalid access token"}]}`)
@@ -54,6 +57,13 @@ func (s *standIn) RoundTrip(r *http.Request) (*http.Response, error) {
 			return nil, err
 		}
 		record.ID, record.Name = fmt.Sprint(len(s.records)), strings.TrimSuffix(record.Name, ".example.com")+".example.com"
+		for _, old := range s.records {
+			if old.Name == record.Name && old.Content == record.Content {
+				w.WriteHeader(http.StatusBadRequest)
+				fmt.Fprint(w, `{"errors": [{"code": 81058, "message": "An identical record already exists."}]}`)
+				return w.Result(), nil
+			}
+		}
 		s.records[record.ID] = record
 		answer(strings.Trim(asJSON(record), "[]"))
 	case r.Method == http.MethodDelete && isOne:
@@ -105,6 +115,7 @@ func TestRecordsAtCloudflare(t *testing.T) {
 		{"loop.example.com", "right", "form a loop"},
 		{"plain.customer.org", "right", "sees no zone"},
 		{"example.com", "wrong", "Invalid access token"},
+		{"example.com", "offline", "network is unreachable"},
 		{"example.com", "TOKEN=right", "and nothing else"},
 	} {
 		file := filepath.Join(t.TempDir(), "token")
@@ -122,10 +133,15 @@ func TestRecordsAtCloudflare(t *testing.T) {
 
 		challenge := acme.Challenge{Identifier: acme.Identifier{Value: c.host}, KeyAuthorization: "key"}
 		if err := solver.Present(t.Context(), challenge); err != nil {
-			if !strings.Contains(err.Error(), c.want) {
+			isTokenBlamed := strings.Contains(err.Error(), "needs the permissions")
+			if !strings.Contains(err.Error(), c.want) || isTokenBlamed != (c.token == "wrong") {
 				t.Errorf("%s: %v, want %s", c.host, err, c.want)
 			}
 			continue
+		}
+
+		if err := solver.Present(t.Context(), challenge); err != nil {
+			t.Errorf("%s, with the record left over: %v", c.host, err)
 		}
 
 		want := cloudflareRecord{"1", "TXT", c.want, `"` + challenge.DNS01KeyAuthorization() + `"`}
