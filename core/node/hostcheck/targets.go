@@ -105,6 +105,8 @@ func (c *checker) checkEngine(ctx context.Context, t Target, socket string) {
 	var info struct {
 		ServerVersion      string
 		LiveRestoreEnabled bool
+		DockerRootDir      string
+		OperatingSystem    string // a snap sees that of its base
 	}
 	err := cmp.Or(askEngine(ctx, socket, "/version", &version), askEngine(ctx, socket, "/info", &info))
 	switch {
@@ -128,6 +130,10 @@ func (c *checker) checkEngine(ctx context.Context, t Target, socket string) {
 	}):
 		network = "podman"
 		c.add(OK, "", "target docker/%s: Podman %s", t.Name, info.ServerVersion)
+	case strings.HasPrefix(info.DockerRootDir, "/var/snap/"), strings.HasPrefix(info.OperatingSystem, "Ubuntu Core"):
+		c.add(Problem, "snap disable docker && "+c.install("docker.io", "moby-engine"),
+			"target docker/%s: Docker is a snap, which cannot mount instar's volumes, configs and secrets. "+
+				"Replacing it stops its containers, and their data stays in %s", t.Name, info.DockerRootDir)
 	case info.LiveRestoreEnabled:
 		c.add(OK, "", "target docker/%s: Docker %s with live-restore", t.Name, info.ServerVersion)
 	default:
