@@ -35,7 +35,7 @@ func composeFlags() []cli.Flag {
 func composeOptions(c *cli.Context) (o compose.Options, err error) {
 	o = compose.Options{
 		Files: c.Args().Slice(), Name: c.String("name"), Profiles: c.StringSlice("profile"),
-		EnvFiles: c.StringSlice("env-file"), NodeDir: c.String("project-directory"),
+		EnvFiles: c.StringSlice("env-file"), NodeDir: c.String("project-directory"), Proxies: compose.ReadProxies(),
 	}
 	if o.NodeDir != "" && !path.IsAbs(o.NodeDir) {
 		return o, ui.Usage("-project-directory must be an absolute path of the node, not %q", o.NodeDir)

@@ -29,6 +29,7 @@ type Options struct {
 	Variables   map[string]string // they override EnvFiles
 	KeepVolumes bool              // use the engine's volumes with their data
 	NodeDir     string            // the directory of the project on the node; default: that of the files
+	Proxies     Proxies           // see ReadProxies
 
 	// IsSource: the files are converted for each apply, and no user edits the declaration.
 	IsSource  bool
@@ -150,6 +151,7 @@ func Import(ctx context.Context, o Options) (*Result, error) {
 	locals := c.writeEnvironments()
 	c.noteKeys()
 	c.noteNetworks()
+	c.noteProxies()
 	c.noteBlankVariables()
 	c.noteCutValues()
 	c.noteOverlay()

@@ -1,0 +1,38 @@
+package compose
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestNoteAboutProxiesWorksWhenPasted(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("DOCKER_CONFIG", dir)
+	const config = `{"proxies": {"default": {"httpProxy": "http://p:3128", "httpsProxy": "http://u:hidden@p:3128"}}}`
+	if err := os.WriteFile(filepath.Join(dir, "config.json"), []byte("\ufeff"+config), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	advice := func(more string) string {
+		r, err := importFiles(t, "services:\n  web:\n    image: web\n    "+more+"\n", Options{Proxies: ReadProxies()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range r.Notes {
+			if _, line, found := strings.Cut(n.Text, "if it needs them, add "); found {
+				return line
+			}
+		}
+		return ""
+	}
+
+	line := advice("")
+	if !strings.Contains(line, `http_proxy: "http://p:3128"`) || strings.Contains(line, "hidden") {
+		t.Fatalf("the advice is %q", line)
+	}
+	if again := advice(line); again != "" {
+		t.Errorf("the note stays: %s", again)
+	}
+}
