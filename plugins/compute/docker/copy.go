@@ -62,7 +62,9 @@ func (t *target) makeCopy(ctx context.Context, d string) error {
 		err = t.copyFromEngine(ctx, d)
 	}
 	if ref, invalid := reference.ParseNamed(pin.Repository); err != nil && invalid == nil {
-		return t.copyFromRegistry(ctx, ref, d)
+		_, err = fromAny(t.withMirrors(ctx, ref), func(name reference.Named) (struct{}, error) {
+			return struct{}{}, t.copyFromRegistry(ctx, name, d)
+		})
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/network"
 	"github.com/opencontainers/go-digest"
 
@@ -74,11 +75,13 @@ func (t *target) imageConfig(ctx context.Context, a sdk.Artifact) (none blobs.Im
 	}
 	name, err := t.present(ctx, s, a.Digest)
 	if sdk.CodeOf(err) == sdk.CodeNotFound && s.ref != nil {
-		config, unread := t.registryConfig(ctx, s, a.Digest)
+		config, unread := fromAny(t.withMirrors(ctx, s.ref), func(name reference.Named) (blobs.ImageConfig, error) {
+			return t.registryConfig(ctx, source{ref: name}, a.Digest)
+		})
 		if sdk.CodeOf(unread) != sdk.CodeUnavailable {
 			return config, unread
 		}
-		// Only the engine may reach the image, for example through a mirror.
+		// Only the engine may reach the image, for example through a mirror of Podman.
 		name, err = t.fetch(ctx, a, nil)
 		if err != nil {
 			return none, unread

@@ -108,6 +108,9 @@ func (t *target) repository(
 		DialContext:       (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
 		Proxy:             func(r *http.Request) (*url.URL, error) { return proxy(r.URL) },
 	}
+	if mirror, ok := ref.(mirrored); ok {
+		isPlain, o.Transport = mirror.at.Scheme == "http", mirrorTransport{mirror.at, o.Transport}
+	}
 	o.LoginHint = loginHint
 	o.Credential = auth.StaticCredential(host, auth.Credential{
 		Username: credential.Username, Password: credential.Password, RefreshToken: credential.Token,
