@@ -19,6 +19,10 @@ while timeout 120 sh -c 'read -r line'; do :; done`
 
 // Lock takes a lock on a machine until Close. If another client has it, the error names that.
 func (s *Shell) Lock(destination, file string) error {
+	if err := s.authorize(context.Background(), destination); err != nil {
+		return err
+	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	cmd := s.command(ctx, destination, Script{Text: lockScript, Args: []string{file}})
 	s.unlocks = append(s.unlocks, func() {
@@ -37,6 +41,7 @@ func (s *Shell) Lock(destination, file string) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
+	fmt.Fprint(in, s.passwordLines(destination))
 	go func() {
 		for retry.Pause(ctx, 20*time.Second) == nil {
 			fmt.Fprintln(in)

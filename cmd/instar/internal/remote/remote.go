@@ -26,7 +26,7 @@ const (
 	// prelude begins each script. sudo drops SSH_CONNECTION, so it comes as an argument.
 	prelude = `SSH_CONNECTION=$1; shift; export LC_ALL=C PATH="$PATH:/usr/sbin:/sbin"; echo ` + marker + "\n"
 	// asRoot runs the script $0.
-	asRoot = `sudo="sudo -n"; [ "$(id -u)" != 0 ] || sudo=; exec $sudo sh -ec "$0" sh "$SSH_CONNECTION" "$@"`
+	asRoot = `sudo="sudo -kn"; [ "$(id -u)" != 0 ] || sudo=; LC_ALL=C exec $sudo sh -ec "$0" sh "$SSH_CONNECTION" "$@"`
 
 	sshFailed = 255 // its exit status, instead of the script's
 
@@ -44,6 +44,13 @@ func Destinations(arguments []string) ([]string, error) {
 		user, host := rest[:at+1], rest[at+1:]
 		if host == "" || user == "@" || rest[0] == '-' || host[0] == '-' || strings.ContainsFunc(rest, unicode.IsSpace) {
 			return nil, ui.Usage("%q is not a valid machine (examples: n1, ops@10.0.0.1, ssh://ops@n1:2222)", argument)
+		}
+		if inner, ok := strings.CutPrefix(host, "["); ok && scheme == "" { // ssh takes brackets only in a URL
+			if bare, hasNoPort := strings.CutSuffix(inner, "]"); hasNoPort && strings.Contains(bare, ":") {
+				host = bare
+			} else {
+				scheme = "ssh://"
+			}
 		}
 		if i == 0 {
 			defaultUser = user
@@ -76,6 +83,13 @@ type Script struct {
 
 // Shell runs scripts, one at a time. Those for one machine share a connection.
 type Shell struct {
+	// AskPassword is called at most once, for the first machine whose sudo needs a password. May be nil.
+	AskPassword func(destination string) (string, error)
+
+	password      string
+	needsPassword map[string]bool // by destination; missing: unknown
+	isRefused     bool
+
 	dir          string // has the sockets of the connections
 	destinations []string
 	unlocks      []func()
@@ -94,7 +108,7 @@ func Open() (*Shell, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create a directory for ssh: %w", err)
 	}
-	return &Shell{dir: dir}, nil
+	return &Shell{dir: dir, needsPassword: map[string]bool{}}, nil
 }
 
 // Close ends the connections.
@@ -116,8 +130,13 @@ func (s *Shell) socket(destination string) string {
 }
 
 func (s *Shell) command(ctx context.Context, destination string, script Script) *exec.Cmd {
+	words := []string{asRoot, prelude + script.Text}
+	if s.needsPassword[destination] {
+		words = []string{withPassword, skipPassword + prelude + script.Text}
+	}
+
 	command := "sh -c"
-	for _, word := range append([]string{asRoot, prelude + script.Text}, script.Args...) {
+	for _, word := range append(words, script.Args...) {
 		command += " '" + strings.ReplaceAll(word, "'", `'"'"'`) + "'"
 	}
 	return exec.CommandContext(ctx, "ssh", "-T", "-S", s.socket(destination), "-o", "ControlMaster=auto",
@@ -127,6 +146,19 @@ func (s *Shell) command(ctx context.Context, destination string, script Script) 
 // Run returns the standard output of a script, also if it fails. An error has the last lines of its standard error,
 // but never its output, which may be a token.
 func (s *Shell) Run(ctx context.Context, destination string, script Script) (string, error) {
+	if err := s.authorize(ctx, destination); err != nil {
+		return "", err
+	}
+
+	input := []io.Reader{strings.NewReader(s.passwordLines(destination))}
+	if script.Input != nil {
+		input = append(input, script.Input)
+	}
+	script.Input = io.MultiReader(input...)
+	return s.run(ctx, destination, script)
+}
+
+func (s *Shell) run(ctx context.Context, destination string, script Script) (string, error) {
 	cmd := s.command(ctx, destination, script)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = script.Input, &stdout, &stderr
@@ -138,9 +170,11 @@ func (s *Shell) Run(ctx context.Context, destination string, script Script) (str
 	switch {
 	case ctx.Err() != nil:
 		return "", ctx.Err()
-	case !hasStarted:
-		return "", fmt.Errorf("%s: cannot run a command as root; that needs ssh, and sudo without a password%s",
+	case !hasStarted && s.AskPassword == nil && passwordRequired.MatchString(last):
+		return "", fmt.Errorf("%s: to give sudo a password, use a terminal, or name a program in SUDO_ASKPASS%s",
 			destination, last)
+	case !hasStarted:
+		return "", fmt.Errorf("%s: cannot run a command as root; that needs ssh and sudo%s", destination, last)
 	case cmd.ProcessState.ExitCode() == sshFailed:
 		return out, fmt.Errorf("%s: %s: ssh has lost its connection%s", destination, script.Title, last)
 	case err != nil && !errors.Is(err, exec.ErrWaitDelay):

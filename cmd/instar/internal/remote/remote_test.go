@@ -10,6 +10,7 @@ import (
 func TestDestinations(t *testing.T) {
 	for given, want := range map[string]string{
 		"ops@n1,n2,root@n3,n4":             "ops@n1,ops@n2,root@n3,ops@n4",
+		"ops@[fd00::1],[fd00::2]:22":       "ops@fd00::1,ssh://ops@[fd00::2]:22",
 		"n1,ops@n2,n3":                     "n1,ops@n2,n3",
 		"ssh://a@b@n1:22,ssh://n2:2,fd::1": "ssh://a@b@n1:22,ssh://a@b@n2:2,a@b@fd::1",
 

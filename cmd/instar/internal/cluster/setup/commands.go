@@ -29,7 +29,7 @@ func Commands(u *ui.UI) []*cli.Command {
 			Description: "Example:\n  instar cluster up ops@n1 n2 n3\n\n" +
 				"Shows a plan, and then does what is missing. Repeat the command to continue after an interruption. " +
 				"To add a machine, list\nit with a voter. The first user is the default for the other machines; " +
-				"it must be root, or have sudo without a password.",
+				"it must be root, or have sudo.",
 			Flags: append([]cli.Flag{
 				&cli.StringFlag{
 					Name:  "package",
@@ -73,6 +73,8 @@ type session struct {
 	temporary []string                // their files
 
 	binaries []binary // of drivers
+
+	unfinished error // what has failed without stopping the command
 }
 
 func action(u *ui.UI, do func(*session, context.Context) error) cli.ActionFunc {
@@ -88,10 +90,14 @@ func action(u *ui.UI, do func(*session, context.Context) error) cli.ActionFunc {
 			return err
 		}
 		defer shell.Close()
+		shell.AskPassword = passwordSource(c.Context, u)
 
 		s := &session{UI: u, c: c, shell: shell, fetched: map[string]*packageFile{}}
 		defer s.removeFetched()
-		return do(s, c.Context)
+		if err := do(s, c.Context); err != nil {
+			return err
+		}
+		return s.unfinished
 	}
 }
 
