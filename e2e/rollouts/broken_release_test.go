@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/git/gittest"
 	"github.com/instarhq/instar/e2e/harness"
 	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/e2e/soak"
@@ -221,5 +222,47 @@ func TestBrokenReleaseOfAnEnvironmentIsTakenBackBesideADeadNode(t *testing.T) {
 		if status := statusAt(address); status != http.StatusOK {
 			t.Errorf("the status at %s is %d", address, status)
 		}
+	}
+}
+
+func TestBrokenCommitIsTakenBack(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	c, server := harness.NewCluster(t), gittest.New(t)
+	shop := newReadmeShop(t, c.Listen)
+	push := func(status int, more string) {
+		text := strings.NewReplacer(
+			`artifact { source = "./shop" }`, more,
+			`["./shop",`, fmt.Sprintf(`[%q, "-status=%d",`, shop.dir+"/shop/mirror", status),
+		).Replace(shop.declaration)
+		server.Push("Release the shop", gittest.Files{"shop.hcl": text})
+	}
+
+	push(200, noBake)
+	c.SetSecretValue("git-token", gittest.Token)
+	c.Must("source", "apply", "-yes", harness.DeclarationFile(t, fmt.Sprintf(
+		"source \"git\" \"infra\" {\n url = %q\n ca = %q\n credentials = \"git-token\"\n }", server.URL, server.CA)))
+
+	push(500, "")
+	visitDuring(func() { c.WantExit(1, "revision 2 failed", "source", "sync", "infra") }, c.Listen)
+	if status := statusAt(c.Listen); status != http.StatusOK {
+		t.Errorf("the status is %d after the rollback", status)
+	}
+}
+
+func TestBrokenPatchIsTakenBack(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	c := harness.NewCluster(t)
+	shop := newReadmeShop(t, c.Listen)
+	c.Must(shop.release(200, `rollout { max_age = "1m" }`)...)
+
+	shop.release(500, "") // instar finds the new build by itself, when the instances are too old
+	visitDuring(func() {
+		c.Await("the patch begins", func() bool { return c.Rollout().To == 2 })
+		c.WantExit(1, "revision 2 failed", "rollout", "watch", "shop/2")
+	}, c.Listen)
+	if status := statusAt(c.Listen); status != http.StatusOK {
+		t.Errorf("the status is %d after the rollback", status)
 	}
 }
