@@ -209,6 +209,14 @@ func TestLoginOutlivesItsNode(t *testing.T) {
 		o.run("instar whoami", 0, "node +n[23]")
 		return o.run("instar context show", 0, `voter +n\d`) == "voter     n2"
 	})
+
+	o.run("instar cluster certificate renew -ca -wait", 0, "the CA is replaced")
+	if o.run("instar whoami", 0, `sha256:\w+`) == digest {
+		t.Error("the cluster has its old CA")
+	}
+	harness.FailOn(t, o.Nodes[1].Pause())
+	defer func() { harness.FailOn(t, o.Nodes[1].Continue()) }()
+	o.run("instar whoami", 0, "node +n3")
 }
 
 // wantUnbrokenOutput wants that logs -f still prints, and has printed each number once.
