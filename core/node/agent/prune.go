@@ -21,18 +21,22 @@ func (a *Agent) requestPrune() {
 
 // runPrune removes unused artifacts and old output every hour, and after instances have ended. The first run is soon
 // after the start, because Prune also tells the drivers which artifacts they must keep.
-func (a *Agent) runPrune(ctx context.Context) {
-	timer := time.NewTimer(settleFor)
-	defer timer.Stop()
+func (a *Agent) runPrune(ctx context.Context) { schedulePrunes(ctx, a.pruneRequests, a.prune) }
+
+func schedulePrunes(ctx context.Context, requests <-chan struct{}, prune func(context.Context)) {
+	due := time.Now().Add(settleFor)
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-a.pruneRequests:
-			timer.Reset(settleFor)
-		case <-timer.C:
-			a.prune(ctx)
-			timer.Reset(pruneEvery)
+		case <-requests:
+			// A request never puts a run off: on a busy node, the next request always comes first.
+			if time.Until(due) > settleFor {
+				due = time.Now().Add(settleFor)
+			}
+		case <-time.After(time.Until(due)):
+			prune(ctx)
+			due = time.Now().Add(pruneEvery)
 		}
 	}
 }

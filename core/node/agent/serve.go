@@ -119,8 +119,20 @@ func (w *worker) fail(ctx context.Context, phase core.InstancePhase, f core.Fail
 		return
 	}
 	f.Message, f.Logs = w.withBlockedCalls(ctx, f.Message), w.lastLines(ctx)
-	w.log.Warn("instance ended", "phase", phase, "cause", f.Message)
+	if w.hasTaskSucceeded() {
+		w.log.Debug("task has succeeded")
+	} else {
+		w.log.Warn("instance ended", "phase", phase, "cause", f.Message)
+	}
 	w.advance(phase, func(s *core.InstanceStatus) {
 		s.Failure, s.Healthy, s.HealthySince = &f, false, time.Time{}
 	})
+}
+
+// hasTaskSucceeded reports whether the instance is that of a task, and has exited with status 0. Its phase does not say
+// that: every instance that ends by itself has the phase "failed".
+func (w *worker) hasTaskSucceeded() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.status.Exit != nil && *w.status.Exit == core.Exit{}
 }
