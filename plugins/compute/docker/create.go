@@ -140,7 +140,7 @@ func (t *target) makeInstance(ctx context.Context, p plan) (found, error) {
 		return found{}, err
 	}
 	crash("mounted")
-	id, err := t.makePublished(ctx, p)
+	id, err := t.makeWithLimitedLogs(ctx, p)
 	if err == nil {
 		crash("created")
 		err = t.prepare(ctx, id, p)

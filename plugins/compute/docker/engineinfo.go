@@ -169,6 +169,7 @@ func (t *target) expireEngineInfo() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.info.known = false
+	t.unlimitedLogs.Clear()
 }
 
 func (t *target) engineInfo() engineInfo {

@@ -61,6 +61,9 @@ type target struct {
 
 	knownMu sync.Mutex
 	known   known
+
+	// unlimitedLogs has the values of log_driver with which the engine does not limit the logs of a container.
+	unlimitedLogs sync.Map
 }
 
 // openTarget starts to follow the engine's events.
