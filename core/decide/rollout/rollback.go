@@ -66,9 +66,13 @@ func Rollback(v View, to int, history []core.Rollout, reason string, now time.Ti
 		to = last.From
 	}
 	if to != 0 && v.Specs[to] == nil {
+		hint := "`instar service history " + name + "` lists them"
+		if to > 0 && to < v.Service.Revisions {
+			hint += "; older ones are in the audit log, from which `instar checkpoint restore TIME` takes all services"
+		}
 		return Change{}, core.Errorf(core.CodeNotFound, "service %q has no revision %d", name, to).
 			WithObject(core.KindRevision, core.RevisionID(v.Service.Name, to)).
-			WithHint("`instar service history %s` lists them", name)
+			WithHint("%s", hint)
 	}
 	r := v.currentRollout()
 	switch {

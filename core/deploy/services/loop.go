@@ -19,8 +19,8 @@ const (
 	workers = 8
 )
 
-// Loops returns the loop that plans services, and the one that deletes what agents have left behind. budget is the
-// maximum size of one transaction in bytes, usually planning.MaxBytes.
+// Loops returns the loop that plans services, and those that delete old objects. budget is the maximum size
+// of one transaction in bytes, usually planning.MaxBytes.
 //
 // Two leaders at the same time do no harm, because each write has preconditions, but they cause conflicts.
 func Loops(budget int) []loop.Loop {
@@ -41,7 +41,7 @@ func Loops(budget int) []loop.Loop {
 		Every:          resyncEvery,
 		Retry:          retry.Backoff{First: resyncEvery, Most: resyncEvery},
 		Start:          func(term *loop.Term) loop.Reconciler { return sweeper{term} },
-	}}
+	}, revisionsLoop()}
 }
 
 // controller plans all services during one term.

@@ -264,7 +264,10 @@ func (h Services) diff(_ context.Context, in *diffInput) (RevisionDiff, error) {
 	}
 	from := in.From
 	if from == 0 {
-		from = to - 1
+		from = min(to-1, svc.Revisions)
+		for from > 0 && state.Revisions.Seq(v, core.RevisionID(in.Service, from)) == 0 { // old ones are deleted
+			from--
+		}
 	}
 	newer, err := state.Revisions.Find(v, core.RevisionID(in.Service, to))
 	if err != nil {
