@@ -156,6 +156,8 @@ const (
 	ProblemVulnerabilities     ProblemCode = "vulnerabilities"
 	ProblemAdvisories          ProblemCode = "advisories"
 	ProblemAuditStream         ProblemCode = "audit_stream"
+	ProblemTokenExpires        ProblemCode = "token_expires"
+	ProblemExpiresSoon         ProblemCode = "expires_soon"
 )
 
 // The problems of nodes and of the cluster.

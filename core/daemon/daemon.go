@@ -32,6 +32,7 @@ import (
 	"github.com/instarhq/instar/core/platform/clock"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/driverhost"
+	"github.com/instarhq/instar/core/platform/identity/token"
 	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/core/platform/scanner"
 	"github.com/instarhq/instar/core/server/listener"
@@ -74,6 +75,7 @@ type Daemon struct {
 	secrets    *secrets.Service
 	measures   *collect.Collector
 	problems   *problems.Finder
+	tokenUses  *token.Uses
 	exporter   *export.Exporter
 	queries    *query.Asker
 	api        swap // the current handler of the API

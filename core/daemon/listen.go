@@ -18,6 +18,7 @@ func (d *Daemon) startAPI(ctx context.Context) error {
 	api := d.apiParts(d.store.Leader, d.output())
 	handler, err := server.New(server.Config{
 		Routes: features.Routes(api), State: d.state, Observer: d.telemetry, Now: d.wall.Now, Logger: d.log,
+		NoteUse: d.tokenUses.Note,
 	})
 	if err != nil {
 		return err
@@ -45,7 +46,7 @@ func (d *Daemon) startMemberAPI(ctx context.Context) error {
 	forwarding := d.forwarding()
 	config := server.Config{
 		Routes: features.Routes(api), State: d.state, VerifyClient: d.member.credentials.VerifyClient,
-		Forward: forwarding.LeaderOnly, Now: d.wall.Now, Logger: d.log,
+		Forward: forwarding.LeaderOnly, NoteUse: d.tokenUses.Note, Now: d.wall.Now, Logger: d.log,
 	}
 	forPeers, err := server.New(config) // without an observer: the node that has forwarded a request counts it
 	if err != nil {

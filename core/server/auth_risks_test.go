@@ -32,7 +32,7 @@ func TestLimitedStatusHasTheProblemsOfItsServices(t *testing.T) {
 				Format: 1, Host: name + ".example", Failure: "refused",
 			})
 			state.Refusals.Put(tx, name, core.PolicyRefusal{
-				Format: 1, Policy: "few", Service: name, By: "autoscaler", At: time.Now(),
+				Format: 1, Policy: "small", Service: name, By: "autoscaler", At: time.Now(),
 			})
 		}
 		state.Nodes.Put(tx, "n1", node)
@@ -45,7 +45,7 @@ func TestLimitedStatusHasTheProblemsOfItsServices(t *testing.T) {
 	for _, path := range []string{"/v1/status", "/v1/cluster/status"} {
 		_, body := f.send(token, http.MethodGet, path, "")
 		for _, own := range []string{
-			"volume blog/x: no disk", "no certificate for blog.example yet", "policy few prevents service blog from",
+			"volume blog/x: no disk", "no certificate for blog.example yet", "policy small prevents service blog from",
 		} {
 			foreign := strings.Replace(own, "blog", "bank", 1)
 			if !strings.Contains(body, own) || strings.Contains(body, foreign) {

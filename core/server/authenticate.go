@@ -100,6 +100,13 @@ func (s *server) callerOf(t core.Token, what string) (identity.Caller, error) {
 		return identity.Caller{Principal: identity.Anonymous}, core.Errorf(core.CodeDenied, "the %s of %s expired on %s",
 			what, t.Principal, t.Expires.Format(time.RFC3339)).WithHint("%s", hint)
 	}
+
+	// A user of single sign-on needs no warning, and no administrator, to get the next token.
+	if s.NoteUse != nil && !t.Expires.IsZero() && !strings.HasPrefix(t.Principal, sso.Prefix) {
+		if err := s.NoteUse(t.ID, s.Now()); err != nil {
+			s.Logger.Warn("cannot record the use of a token", "principal", t.Principal, "error", err)
+		}
+	}
 	return identity.Caller{
 		Principal: t.Principal, Role: t.Role, Services: t.Services, Permissions: t.Permissions, LimitReads: t.LimitReads,
 	}, nil

@@ -44,6 +44,8 @@ type Config struct {
 	// VerifyClient verifies a client certificate and returns the id of its Token object. nil: the node is standalone, and
 	// accepts no certificates.
 	VerifyClient func(*x509.Certificate) (string, error)
+	// NoteUse records a request with a token that expires, so that the status can warn before its end. It may be nil.
+	NoteUse func(token string, now time.Time) error
 	// CatchUp returns when State has everything that was committed before the call. nil: it always has.
 	CatchUp func(context.Context) error
 	// Forward wraps the handlers after the check of the role, and forwards requests to the leader. nil: the node is

@@ -33,6 +33,8 @@ type Report struct {
 	Expiries map[string]time.Time `json:"expiries,omitempty"`
 	// Store is the damage that the node knows of in its store.
 	Store core.StoreDamage `json:"store,omitzero"`
+	// TokenUses says, by the id of a token that expires, on which day this node last accepted it.
+	TokenUses map[string]time.Time `json:"token_uses,omitempty"`
 	// Requests are those that this node has sent during RequestWindow, by service.
 	Requests map[string]Requests `json:"requests,omitempty"`
 	// Uncopied says why this node has no copy of artifacts that it must keep.
@@ -62,6 +64,8 @@ type Config struct {
 	Store func() core.StoreDamage
 	// Uncopied returns that field of the Report. It may be nil.
 	Uncopied func() map[core.Digest]string
+	// TokenUses returns that field of the Report. It may be nil.
+	TokenUses func() map[string]time.Time
 	// Unmeasured returns that field of the Report. It may be nil.
 	Unmeasured func() map[string]string
 	// Stranded returns that field of the Report. It may be nil.
@@ -143,6 +147,9 @@ func (r *Reporter) own(ctx context.Context) *Report {
 			r.latest = &Report{Usage: r.usage(view), Expiries: r.expiries(view), Requests: r.requests()}
 			if r.cfg.Uncopied != nil {
 				r.latest.Uncopied = r.cfg.Uncopied()
+			}
+			if r.cfg.TokenUses != nil {
+				r.latest.TokenUses = r.cfg.TokenUses()
 			}
 			if r.cfg.Unmeasured != nil {
 				r.latest.Unmeasured = r.cfg.Unmeasured()

@@ -29,7 +29,7 @@ func unsavedRisk(v *state.View) []core.Risk {
 	hint := ""
 	for id, vol := range state.Volumes.All(v) {
 		_, hasCopies := state.ReplicatedOf(v, vol.Service)
-		if !vol.Exists() || hasCopies {
+		if !vol.Exists() || hasCopies || isGone(v, vol.Node) {
 			continue
 		}
 		if remedy := state.FirstBackupHint(v, &vol); remedy != "" {

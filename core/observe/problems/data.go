@@ -108,7 +108,7 @@ func volumeSnapshotRisks(v *state.View, service string) []core.Risk {
 			latest = s
 		}
 	}
-	if latest.State != core.VolumeFailed {
+	if latest.State != core.VolumeFailed || !hasVolumes(v, service) {
 		return nil
 	}
 	r := serviceRisk(service, core.ProblemVolumeSnapshot, core.SeverityWarning,

@@ -64,6 +64,7 @@ func (f *Finder) ListWith(ctx context.Context, v *state.View, members *core.Clus
 		l.others = slices.Concat(f.clockRisk(), f.inState(v), certificateFileRisks(v, reports, f.Now()),
 			requestRisks(v, reports, l.now), artifactRisks(v, reports), unmeasuredRisks(v, reports), unread,
 			strandedRisks(v, reports))
+		l.others = withoutDeleted(v, slices.Concat(l.others, tokenRisks(v, reports, l.now), endingRisks(v, l.now)))
 		l.others = append(l.others, unexplainedRisks(v, l.others, f.Steady())...)
 		l.others = append(l.others, ensembleRisks(v, f.Steady())...) // they explain no outage
 	}

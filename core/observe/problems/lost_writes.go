@@ -44,7 +44,7 @@ func lostWriteRisks(v *state.View) (out []core.Risk) {
 func isAbandonedBy(v *state.View, m *core.VolumeMove) bool {
 	for _, s := range state.VolumeSnapshots.By(v, state.ByService, m.Service) {
 		if s.State == core.VolumeAbandoned && s.Node == m.From {
-			return !state.IsRemoved(v, m.From)
+			return !isGone(v, m.From)
 		}
 	}
 	return false
@@ -54,7 +54,7 @@ func whereWritesAre(v *state.View, loss *core.VolumeLoss) string {
 	s, exists := state.VolumeSnapshots.Get(v, loss.Snapshot)
 	s = state.WithLoss(v, s)
 	switch {
-	case loss.Snapshot == "" || state.IsRemoved(v, loss.From):
+	case loss.Snapshot == "" || isGone(v, loss.From):
 		return "they are only on the disk of " + loss.From + ", which was removed from the cluster"
 	case !exists || s.State == core.VolumeRemoving:
 		return "they were in snapshot " + loss.Snapshot + ", which was removed"

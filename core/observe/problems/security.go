@@ -75,7 +75,7 @@ func policyRisks(v *state.View, now time.Time) []core.Risk {
 			"%d services violate policy %s: %s", len(f.services), name, listSome(f.services))))
 	}
 	for _, r := range state.Refusals.All(v) {
-		if r.By == "autoscaler" && now.Sub(r.At).Abs() < refusalAge {
+		if r.By == "autoscaler" && now.Sub(r.At).Abs() < refusalAge && !isExceptedAt(v, r.Policy, r.Service, now) {
 			out = append(out, about(r.Policy, serviceRisk(r.Service, core.ProblemPolicyBlocksScaling, core.SeverityWarning,
 				fmt.Sprintf("`instar policy except %s %s -for 24h -reason TEXT` lets it scale", r.Policy, r.Service),
 				"policy %s prevents service %s from scaling: %s", r.Policy, r.Service, r.Message)))

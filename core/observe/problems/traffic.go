@@ -13,7 +13,7 @@ import (
 const (
 	// Failed requests are a problem from this number and share on, during hosts.RequestWindow.
 	minFailedRequests, minFailedShare, criticalFailedShare = 10, 0.1, 0.5
-	// expiryWarning is how long before its end a certificate file is a problem.
+	// expiryWarning is how long before its end a certificate file, a token or the like is a problem.
 	expiryWarning = 14 * 24 * time.Hour
 )
 

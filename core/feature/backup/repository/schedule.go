@@ -73,6 +73,12 @@ func (s *Service) Unschedule(ctx context.Context, meta core.Meta, name string) (
 				WithHint("`instar backup status` lists the schedules")
 		}
 		r.Schedules = others
+
+		// Only a schedule would try these again, so their problems end with the last one.
+		if len(others) == 0 {
+			noteFailure(r, core.BackupPrune, "", s.now())
+			noteFailure(r, core.BackupScheduledCheck, "", s.now())
+		}
 		return nil
 	})
 }

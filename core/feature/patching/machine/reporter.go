@@ -172,6 +172,9 @@ func (r *Reporter) publish(ctx context.Context, run *core.MachineRun) error {
 			(assessed || before.Before == "") {
 			now.Before = before.Packages
 		}
+		if run == nil && isRepaired(r2, &before, &now) {
+			now.Run = nil
+		}
 		return now, !there || !isEqual(&before, &now)
 	}
 	if _, differs := write(r.State.View()); !differs {
@@ -184,6 +187,18 @@ func (r *Reporter) publish(ctx context.Context, run *core.MachineRun) error {
 		return nil
 	})
 	return err
+}
+
+// isRepaired reports whether the packages of a machine were changed or mended in another way after its update has
+// failed. That ends the problem, because no later patch may need this machine.
+func isRepaired(r state.Reader, before, now *core.Machine) bool {
+	if before.Run == nil || before.Run.Failure == nil || now.Broken != "" {
+		return false
+	}
+	if patch, exists := state.Patches.Get(r, before.Run.Patch); exists && !patch.State.Over() {
+		return false // the leader has not read the failure yet
+	}
+	return before.Packages != now.Packages || before.Broken != ""
 }
 
 // isEqual reports whether two machines have the same JSON.

@@ -159,6 +159,19 @@ func TestCommandFails(t *testing.T) {
 		strings.Contains(core.WithoutExcerpts(f.Message), "no space") {
 		t.Errorf("%+v", m.Run.Failure)
 	}
+
+	// The patch has ended, and an operator installs a kernel by hand.
+	n.stop()
+	_, err := n.state.Update(t.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error {
+		state.Patches.Delete(tx, "p1")
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.root = rootWith(t, debianWith("6.1.0-31-amd64", "6.1.128-1", "installed", nil))
+	n.start()
+	n.until("the failure has ended", func(m *core.Machine) bool { return m.Run == nil })
 }
 
 // A restart of the machine ends the command, which is not started again.
