@@ -69,17 +69,6 @@ func currentReadings(in *Input, count int) []Reading {
 	return readings
 }
 
-// Again computes a decision again from the data that it stores.
-func Again(d core.ScaleDecision) core.ScaleDecision {
-	d.Readings = slices.Clone(d.Readings)
-	d.Limits, d.To, d.Wanted, d.Text = nil, 0, 0, ""
-	if d.Basis == nil {
-		d.Basis = &core.ScaleBasis{}
-	}
-	applyLimits(&d)
-	return d
-}
-
 // toScaleReading converts a reading to the form in which decisions store it.
 func toScaleReading(spec *core.ScaleSpec, i int, r *Reading) core.ScaleReading {
 	name, _ := measuredAt(spec, i)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"math"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -273,7 +274,7 @@ func again(t *testing.T, d core.ScaleDecision) {
 	if err := json.Unmarshal(stored, &read); err != nil {
 		t.Fatal(err)
 	}
-	second := Again(read)
+	second := decideAgain(read)
 	second.Victims = d.Victims
 	repeated, err := json.Marshal(second)
 	if err != nil {
@@ -319,4 +320,15 @@ func TestTheLastInstance(t *testing.T) {
 			again(t, d)
 		}
 	}
+}
+
+// decideAgain computes a decision again from the data that it stores.
+func decideAgain(d core.ScaleDecision) core.ScaleDecision {
+	d.Readings = slices.Clone(d.Readings)
+	d.Limits, d.To, d.Wanted, d.Text = nil, 0, 0, ""
+	if d.Basis == nil {
+		d.Basis = &core.ScaleBasis{}
+	}
+	applyLimits(&d)
+	return d
 }

@@ -3,9 +3,6 @@ package driverhost
 import (
 	"context"
 	"errors"
-	"fmt"
-
-	ctyjson "github.com/zclconf/go-cty/cty/json"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/internal/filters"
@@ -52,27 +49,6 @@ func Error(err error) error {
 // Driver converts a description. protocol is the negotiated version.
 func Driver(d sdk.Description, protocol int) (core.Driver, error) {
 	return description.Driver(d, protocol)
-}
-
-// Schema converts the published attributes of a driver back.
-func Schema(list []core.Attribute) (sdk.Schema, error) {
-	out := make(sdk.Schema, 0, len(list))
-	for _, c := range list {
-		a := sdk.Attribute{Name: c.Name, Required: c.Required, Sensitive: c.Sensitive, Doc: c.Doc}
-		var err error
-		a.Type, err = ctyjson.UnmarshalType(c.Type)
-		if err != nil {
-			return nil, fmt.Errorf("attribute %q: type: %w", c.Name, err)
-		}
-		if len(c.Default) > 0 {
-			a.Default, err = ctyjson.Unmarshal(c.Default, a.Type)
-			if err != nil {
-				return nil, fmt.Errorf("attribute %q: default: %w", c.Name, err)
-			}
-		}
-		out = append(out, a)
-	}
-	return out, nil
 }
 
 // Artifact converts an artifact. The declared source does not have a derived one.

@@ -67,13 +67,6 @@ func TestDescriptionConversion(t *testing.T) {
 	if d.Format != core.Format || d.Protocol != 1 || d.Capabilities[0] != "logs" || !reflect.DeepEqual(d.Workload, want) {
 		t.Errorf("got %+v, want attributes %+v", d, want)
 	}
-	back, err := driverhost.Schema(d.Workload)
-	if err != nil || !back[0].Type.Equals(schema[0].Type) || !back[1].Default.RawEquals(schema[1].Default) {
-		t.Errorf("back as %+v, %v", back, err)
-	}
-	if _, err := driverhost.Schema([]core.Attribute{{Name: "a", Type: []byte("?")}}); err == nil {
-		t.Error("an invalid type causes no error")
-	}
 }
 
 func TestSpecAndRouteConversion(t *testing.T) {

@@ -52,13 +52,6 @@ func TestLockFile(t *testing.T) {
 	if !strings.Contains(e.Hint, "instard lock -data-dir "+dir+" "+binary) {
 		t.Errorf("hint is %q", e.Hint)
 	}
-
-	if err := lock.Unlock("instar-compute-x"); err != nil {
-		t.Fatal(err)
-	}
-	if entries, err := lock.Entries(); err != nil || len(entries) != 0 {
-		t.Errorf("entries after unlock: %v, %v", entries, err)
-	}
 }
 
 func TestDamagedLockFileRefusesEverything(t *testing.T) {

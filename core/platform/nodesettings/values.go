@@ -1,7 +1,6 @@
 package nodesettings
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"maps"
@@ -37,13 +36,6 @@ func OfTarget(kind core.DriverKind, driver string, config json.RawMessage) Value
 func (v Value) Show(drivers []core.Driver) string {
 	text, _ := v.mask(drivers)
 	return text
-}
-
-// Diff returns the changes, ordered by path and without credentials.
-func Diff(before, after Values, drivers []core.Driver) []core.SettingChange {
-	return DiffShown(before.Show(drivers), after.Show(drivers), func(path string) bool {
-		return !bytes.Equal(before[path].JSON, after[path].JSON)
-	})
 }
 
 // DiffShown returns the changes of the paths for which differs is true, in their order.

@@ -118,24 +118,10 @@ func (f *File) LockNew(binary string, digest core.Digest) error {
 	})
 }
 
-// Unlock removes the entry of a binary, by its file name. It succeeds if there is none.
-func (f *File) Unlock(name string) error {
-	return f.Edit(func(c *Content) error {
-		c.forget(name)
-		return nil
-	})
-}
-
 func (c *Content) forget(name string) {
 	delete(c.Drivers, name)
 	delete(c.Pending, name)
 	delete(c.Installed, name)
-}
-
-// Entries returns all accepted digests by the name of the binary.
-func (f *File) Entries() (map[string]string, error) {
-	content, err := f.Read()
-	return content.Drivers, err
 }
 
 // Edit changes the content, unless change fails. It excludes concurrent changes.

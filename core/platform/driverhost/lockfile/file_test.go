@@ -75,8 +75,8 @@ func TestChangesOfSeveralProcesses(t *testing.T) {
 		})
 	}
 	group.Wait()
-	if entries, err := own.Entries(); err != nil || len(entries) != (processes+1)*each {
-		t.Errorf("%d entries, %v; want %d", len(entries), err, (processes+1)*each)
+	if content, err := own.Read(); err != nil || len(content.Drivers) != (processes+1)*each {
+		t.Errorf("%d entries, %v; want %d", len(content.Drivers), err, (processes+1)*each)
 	}
 }
 

@@ -106,13 +106,6 @@ func (c *connection) leaveList() {
 	}
 }
 
-// Len returns the number of open connections.
-func (c *Connections) Len() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return len(c.conns)
-}
-
 // closeAbruptly closes a connection without the closing message of TLS, which could block if the client does not read.
 func closeAbruptly(conn net.Conn) {
 	if t, ok := conn.(*tls.Conn); ok {

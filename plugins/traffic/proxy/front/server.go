@@ -135,13 +135,6 @@ func (s *Server) snapshot(want func(*client) bool) []*client {
 	return some
 }
 
-// Clients counts the connections of clients.
-func (s *Server) Clients() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.clients)
-}
-
 // Drained waits until no client is connected, or ctx ends.
 func (s *Server) Drained(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() {

@@ -109,9 +109,6 @@ func (c *Conn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Sent records bytes that were sent without Write.
-func (c *Conn) Sent(n int64) { c.written += uint64(n) }
-
 // Begin marks the beginning of a request, for Undelivered.
 func (c *Conn) Begin() {
 	c.mark = c.written
