@@ -30,6 +30,22 @@ func StartNewest(ctx context.Context, options ...string) (*Engine, error) {
 	})
 }
 
+// NewestClient puts buildx into an empty folder for Docker's settings. It returns the variables with which the command
+// docker is the newest client that Debian has, with those settings.
+func NewestClient(settings string) (env []string, _ error) {
+	programs, err := newestPrograms()
+	if err != nil {
+		return nil, err
+	}
+
+	plugins := filepath.Join(settings, "cli-plugins")
+	if err := os.Mkdir(plugins, 0o700); err != nil {
+		return nil, err
+	}
+	err = os.Symlink(filepath.Join(programs, "docker-buildx"), filepath.Join(plugins, "docker-buildx"))
+	return []string{"DOCKER_CONFIG=" + settings, "PATH=" + programs + ":" + os.Getenv("PATH")}, err
+}
+
 // newestPrograms returns the folder with the programs of the newest engine.
 var newestPrograms = sync.OnceValues(func() (string, error) {
 	module, err := exec.Command("go", "env", "GOMOD").Output()
