@@ -9,9 +9,11 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/instarhq/instar/cmd/instar/internal/deploy/dockerfile"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/sdk/textfile"
 )
@@ -30,7 +32,7 @@ type Program struct {
 }
 
 // detectors run in this order. Each returns nil if the folder has no program of its kind.
-var detectors = []func(dir string) (*Program, error){dockerfile, django, node, python, binary}
+var detectors = []func(dir string) (*Program, error){dockerImage, django, node, python, binary}
 
 // Detect finds the programs of a folder, the preferred one first. If path is a binary, it returns only that.
 func Detect(path string) ([]Program, error) {
@@ -199,9 +201,7 @@ func isBinary(path string) bool {
 	return err == nil && bytes.Equal(magic[:n], []byte("\x7fELF"))
 }
 
-var exposed = regexp.MustCompile(`(?mi)^\s*EXPOSE\s+([0-9]+)`)
-
-func dockerfile(dir string) (*Program, error) {
+func dockerImage(dir string) (*Program, error) {
 	data, err := textfile.ReadBytes(filepath.Join(dir, "Dockerfile"), textfile.MaxBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil //nolint:nilnil // there is none
@@ -210,12 +210,33 @@ func dockerfile(dir string) (*Program, error) {
 		return nil, err
 	}
 	p := &Program{What: "an image (Dockerfile)", Driver: "docker", Path: dir}
-	if ports := exposed.FindAllSubmatch(data, -1); len(ports) > 0 {
-		p.Port, err = strconv.Atoi(string(ports[len(ports)-1][1])) // that of the last stage
+	if port := exposedPort(string(data)); port != "" {
+		p.Port, err = strconv.Atoi(port)
 		if err != nil || p.Port < 1 || p.Port > 65535 {
-			return nil, core.Errorf(core.CodeInvalid, "%s: EXPOSE %s is not a port",
-				filepath.Join(dir, "Dockerfile"), ports[len(ports)-1][1])
+			return nil, core.Errorf(core.CodeInvalid, "%s: EXPOSE %s is not a port", filepath.Join(dir, "Dockerfile"), port)
 		}
 	}
 	return p, nil
+}
+
+var exposed = regexp.MustCompile(`(?mi)^\s*EXPOSE\s+([0-9]+)`)
+
+// exposedPort returns the first TCP port of the image's last EXPOSE that has one; empty: none.
+func exposedPort(text string) string {
+	if file, err := dockerfile.Parse(text, dockerfile.Options{}); err == nil {
+		for _, words := range slices.Backward(file.Exposed) {
+			for _, word := range words {
+				if ports := strings.TrimSuffix(strings.ToLower(word), "/tcp"); !strings.Contains(ports, "/") {
+					first, _, _ := strings.Cut(strings.ReplaceAll(ports, ":", "-"), "-")
+					return first
+				}
+			}
+		}
+	}
+
+	// The number of another stage is a better guess than none.
+	if ports := exposed.FindAllStringSubmatch(text, -1); len(ports) > 0 {
+		return ports[len(ports)-1][1]
+	}
+	return ""
 }
