@@ -1,6 +1,9 @@
 package core
 
-import "regexp"
+import (
+	"regexp"
+	"slices"
+)
 
 // Build says how the client builds the image that Artifact.Source names. It is never sent.
 type Build struct {
@@ -23,8 +26,30 @@ type BuildSecret struct {
 type Built struct {
 	Commit      string `json:"commit,omitempty"`      // of Git; empty: the context is in no repository
 	Uncommitted bool   `json:"uncommitted,omitempty"` // the context had changes that the commit lacks
-	// Inputs is a digest of the files and the settings of the build, without its secrets; empty: unknown.
+	// Inputs is a digest of the files, the settings and the base images of the build; empty: unknown.
 	Inputs Digest `json:"inputs,omitempty"`
+	// Bases needs LevelLasting; nil: they are not recorded.
+	Bases *BaseImages `json:"bases,omitempty"`
+}
+
+// BaseImages are the images that a build begins with, copies from, or mounts.
+type BaseImages []BaseImage
+
+// BaseImage is an image that a build has read.
+type BaseImage struct {
+	Name         string `json:"name"`
+	Architecture string `json:"architecture,omitempty"`
+	// Digest covers its unpacked layers and its settings, so all engines agree on it. For an image that the same command
+	// has built, it is the Inputs of that build. Empty: unknown.
+	Digest Digest `json:"digest,omitempty"`
+}
+
+// BaseImages returns the recorded base images. b may be nil.
+func (b *Built) BaseImages() BaseImages {
+	if b == nil || b.Bases == nil {
+		return nil
+	}
+	return *b.Bases
 }
 
 var (
@@ -32,8 +57,15 @@ var (
 	inputsRE = regexp.MustCompile(`^(sha256:[0-9a-f]{64})?$`)
 )
 
-// IsValid reports whether the commit and the digest are hashes.
+// IsValid reports whether the commit and the digests are hashes, and the list of base images is bounded.
 func (b *Built) IsValid() bool {
+	const mostBases, longestName = 256, 1024
+	isInvalid := func(base BaseImage) bool {
+		return len(base.Name)+len(base.Architecture) > longestName || !inputsRE.MatchString(string(base.Digest))
+	}
+	if bases := b.BaseImages(); len(bases) > mostBases || slices.ContainsFunc(bases, isInvalid) {
+		return false
+	}
 	return commitRE.MatchString(b.Commit) && inputsRE.MatchString(string(b.Inputs))
 }
 

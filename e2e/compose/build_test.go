@@ -88,6 +88,23 @@ func (l *laptop) withBuildKit() *laptop {
 	return l
 }
 
+// newCurrentLaptop has today's Docker: buildx, and the containerd store.
+func (s *site) newCurrentLaptop() *laptop {
+	l := s.newLaptop(dockertest.StartNewest)
+	env, err := dockertest.NewestClient(s.TempDir())
+	harness.FailOn(s.T, err)
+	l.env = append(l.env, env...)
+	return l
+}
+
+func (s *site) newClassicLaptop() *laptop { return s.newLaptop(dockertest.Start).withBuildKit() }
+
+// script is site.shell on the laptop.
+func (l *laptop) script(text string) string {
+	l.Helper()
+	return l.shell("export '" + strings.Join(l.env, "' '") + "'\n" + text)
+}
+
 // run is site.instar on the laptop.
 func (l *laptop) run(code int, line string, texts ...string) string {
 	l.Helper()
@@ -120,6 +137,15 @@ var sentRE = regexp.MustCompile(`uploaded shop-web: sent ([\d.]+) (B|KiB|MiB) of
 
 func TestProjectIsBuiltAndReleased(t *testing.T) {
 	soak.Only(t)
+	buildAndRelease(t, (*site).newClassicLaptop, (*site).newCurrentLaptop)
+}
+
+func TestProjectIsBuiltWithTodaysDocker(t *testing.T) {
+	soak.Only(t)
+	buildAndRelease(t, (*site).newCurrentLaptop, (*site).newClassicLaptop)
+}
+
+func buildAndRelease(t *testing.T, newFirst, newSecond func(*site) *laptop) {
 	s := newSiteWith(t, 3, siteOptions{})
 	harness.LoadPostgresImage(t, s.engines[2], "EXPOSE 5432")
 	s.shell(fmt.Sprintf("docker -H %s save 127.0.0.1:1/postgres:1 >../postgres.tar", s.engines[2].Endpoint))
@@ -127,7 +153,7 @@ func TestProjectIsBuiltAndReleased(t *testing.T) {
 		s.shell("docker -H " + other.Endpoint + " load -i ../postgres.tar")
 	}
 	s.writeBuiltProject()
-	l, commit := s.newLaptop(dockertest.Start).withBuildKit(), s.shell("git rev-parse HEAD")[:7]
+	l, commit := newFirst(s), s.shell("git rev-parse HEAD")[:7]
 
 	l.run(0, "apply -yes", "building shop-web from ./web (commit "+commit+")", "shop-api | ")
 	s.wantPage("/cgi-bin/api", "api 0 10\n")
@@ -160,9 +186,9 @@ func TestProjectIsBuiltAndReleased(t *testing.T) {
 	s.write("web/index.html", "hello from 333")
 	s.write("api/version", "333")
 	s.write("web/ignored.log", "no part of the context")
-	l.run(0, "plan", "building shop-web")
+	l.run(0, "plan", "is unchanged since revision 4")
 	s.instar(0, "plan", "is unchanged since revision 4")
-	s.newLaptop(dockertest.Start).withBuildKit().run(0, "apply -yes", "nothing to change")
+	newSecond(s).run(0, "apply -yes", "nothing to change")
 	s.wantPage("/", "hello from 333")
 	customers.Leave(t)
 
@@ -224,8 +250,9 @@ func TestDockerfileBecomesAService(t *testing.T) {
 		printf '#!/bin/sh\nunset CONTAINER_HOST; PATH=/usr/bin:/usr/sbin exec unshare -n podman --root %[2]s/root \
 		--runroot %[2]s/run --storage-driver vfs --cgroup-manager cgroupfs --events-backend none "$@"' >podman
 		chmod +x podman; ./podman load -i %s/../base.tar`, l.engine.Endpoint, path, s.dir))
-	s.write("index.html", "second")
 	l.env = []string{"PATH=" + path}
+	l.run(0, "apply -yes", "nothing to change")
+	s.write("index.html", "second")
 	l.run(0, "apply -yes", "revision 3 serves")
 	s.wantPage("/", "second")
 }

@@ -22,6 +22,9 @@ import (
 	"github.com/instarhq/instar/core/api/client"
 )
 
+// maxRounds is how often a command builds its images, if other commands keep taking their names.
+const maxRounds = 3
+
 func noBuildFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "no-build", Usage: "build nothing, and use the images that exist"}
 }
@@ -33,6 +36,7 @@ type builder struct {
 	// extras are by service. They are not nil for a compose project, whose images may also come from elsewhere.
 	extras map[string]build.Extras
 
+	all      []*imageBuild
 	engine   *build.Engine
 	noEngine error
 	saying   sync.Mutex
@@ -49,7 +53,12 @@ func (u *uploader) buildAll(c *cli.Context, set *core.Set, extras map[string]bui
 	if err != nil {
 		return err
 	}
+
+	b.all = all
 	b.engine, b.noEngine = build.FindEngine(c.Context)
+	if b.engine != nil {
+		defer b.engine.Close(c.Context)
+	}
 
 	var due []*imageBuild
 	for _, image := range all {
@@ -59,29 +68,41 @@ func (u *uploader) buildAll(c *cli.Context, set *core.Set, extras map[string]bui
 		}
 		if isDue {
 			due = append(due, image)
-		} else {
-			close(image.done)
 		}
 	}
 
-	if err := b.runAll(c.Context, due); err != nil {
+	// An unchanged base is built, too, because this engine may lack it, or have that of another checkout.
+	due = slices.DeleteFunc(withBases(due), func(image *imageBuild) bool { return !image.isFromSource })
+	if err := b.buildUndisturbed(c.Context, due); err != nil {
 		return err
 	}
-
-	// An earlier instard refuses the field.
-	canRecord := !slices.ContainsFunc(nodes, func(n core.Node) bool { return n.Level < core.LevelWhole })
 	for _, image := range due {
-		if err := b.uploadImage(c.Context, image); err != nil {
-			return err
-		}
-		for _, user := range image.users {
-			u.origins[user.Name] = "the image is built from " + describeSource(image)
-			if canRecord {
-				user.Built = &image.built
+		b.confirmInputs(c.Context, image)
+	}
+
+	for _, image := range due {
+		for _, user := range image.waiting() {
+			if err := b.upload(c.Context, user.Declared, imageSource(image.Tag, image.result.ID)); err != nil {
+				return err
 			}
+			u.origins[user.Name] = "the image is built from " + describeSource(image)
+			user.Built = recordFor(nodes, image.built)
 		}
 	}
 	return nil
+}
+
+// recordFor leaves out the fields that an earlier instard refuses.
+func recordFor(nodes []core.Node, built core.Built) *core.Built {
+	for _, node := range nodes {
+		if node.Level < core.LevelWhole {
+			return nil
+		}
+		if node.Level < core.LevelLasting {
+			built.Bases = nil
+		}
+	}
+	return &built
 }
 
 // decide reports whether an image must be built. Otherwise it gives its users the image that they get instead.
@@ -106,22 +127,25 @@ func (b *builder) decide(ctx context.Context, image *imageBuild, nodes []core.No
 	if err != nil && b.engine != nil {
 		return false, err
 	}
-	image.built = image.Describe(ctx)
 
-	// Without its cache, an engine would make another image from the same files. With it, it knows best.
-	standsAlone := len(image.bases) == 0 && !image.isBase
-	mayKeep := standsAlone || b.engine == nil
-	isCold := func() bool { return mayKeep && !b.hasRunningImage(ctx, image) }
-	isUncached := func() bool { return isCold() || b.missesCache(ctx, image) }
-	if !isForced && image.isUnchanged() && isUncached() {
-		image.keep()
-		b.say(image, "not built, because %s is unchanged since revision %d; -upload builds it again",
-			shortPath(image.Context), image.users[0].revision.Number)
-		return false, nil
+	var unknown error
+	image.isFromSource = true
+	image.built, unknown = b.readInputs(ctx, image)
+	for _, user := range image.users {
+		if !isForced && b.hasInputs(ctx, image, user) && b.nodesHaveImage(ctx, user) {
+			user.keep()
+			b.sayLine(fmt.Sprintf("%s: keeps its image, because %s is unchanged since revision %d; -upload builds it again",
+				user.Name, shortPath(image.Context), user.revision.Number))
+		}
 	}
 
-	if b.engine == nil {
+	switch {
+	case len(image.waiting()) == 0:
+		return false, nil
+	case b.engine == nil:
 		return false, b.doWithout(image, b.noEngine)
+	case unknown != nil:
+		b.say(image, "every apply builds it, because its inputs cannot be compared: %v", unknown)
 	}
 	return true, nil
 }
@@ -137,73 +161,91 @@ func (b *builder) checkDriver(ctx context.Context, image *imageBuild) error {
 		image.name(), compute.Driver).WithHint("push the image to a registry, name it in source, and remove the block")
 }
 
-// hasRunningImage reports whether the engine has the image of the desired revision.
-func (b *builder) hasRunningImage(ctx context.Context, image *imageBuild) bool {
-	if b.engine == nil {
-		return false
-	}
-
-	_, err := build.FindImage(ctx, string(image.users[0].revision.Spec.Artifact.Origin().Digest))
-	return err == nil
-}
-
-// missesCache reports whether the engine has the running image under its name, and would yet build another one.
-func (b *builder) missesCache(ctx context.Context, image *imageBuild) bool {
-	if b.engine == nil || len(image.bases) > 0 || !b.engine.MissesCache(&image.Job) {
-		return false
-	}
-
-	id, _ := build.FindImage(ctx, image.Tag) // without it, the id is empty
-	return id == string(image.users[0].revision.Spec.Artifact.Origin().Digest)
-}
-
 // doWithout handles an image that this machine cannot build. If an earlier command has built it, its old version must
 // not pass for the current one (I13).
 func (b *builder) doWithout(image *imageBuild, lack error) error {
 	if image.hasRunBuilt() {
 		return ui.Failed("%s cannot be built on this machine: %v", image.name(), lack).
-			WithHint("nothing has changed; to keep the image that runs, add -no-build")
+			WithHint("nothing has changed; %s", b.adviseWithoutBuild(b.c.Context, image))
 	}
 
 	b.say(image, "not built, so it gets the image %s as that is: %v", image.Tag, lack)
 	return b.useExisting(b.c.Context, image, lack)
 }
 
-// useExisting prefers the image of this machine, and then the one that runs, if the nodes have never had its name.
-func (b *builder) useExisting(ctx context.Context, image *imageBuild, why error) error {
-	if !image.hasRunBuilt() {
-		for _, user := range image.users {
-			b.unbuilt[user.Name] = why
+// adviseWithoutBuild offers -no-build only if that would release no image of this machine, which may be stale.
+func (b *builder) adviseWithoutBuild(ctx context.Context, image *imageBuild) string {
+	for _, other := range b.all {
+		if _, err := build.FindImage(ctx, other.Tag); err == nil {
+			return fmt.Sprintf("apply where it can be built; a new count needs only: instar service scale %s COUNT",
+				image.name())
 		}
-		return nil
 	}
+	return "to keep the image that runs, add -no-build"
+}
 
-	if _, err := build.FindImage(ctx, image.Tag); err == nil {
-		return b.uploadImage(ctx, image)
+// useExisting prefers the image of this machine, and then the one that runs, unless the nodes find its name themselves.
+func (b *builder) useExisting(ctx context.Context, image *imageBuild, why error) error {
+	local, _ := findImage(ctx, image.Tag) // nil: this machine has none
+	for _, user := range image.waiting() {
+		// The nodes would take a bare name for an official image of Docker Hub.
+		isFirst := local != nil && user.revision.Number == 0 && !strings.Contains(image.Tag, "/")
+
+		switch {
+		case !isFirst && !user.runsUpload(image.Tag):
+			b.unbuilt[user.Name] = why
+		case local == nil:
+			user.keep()
+		default:
+			if err := b.upload(ctx, user.Declared, local); err != nil {
+				return err
+			}
+			b.origins[user.Name] = "the image is " + image.Tag + " of this machine, which may not have the current source"
+		}
 	}
-	image.keep()
 	return nil
 }
 
-func (b *builder) uploadImage(ctx context.Context, image *imageBuild) error {
-	source, err := findImage(ctx, image.Tag)
-	if err != nil {
-		return ui.Failed("%s: %v", image.name(), err)
+// buildUndisturbed builds some images. A Dockerfile can name another one of them only by its tag, so it builds them
+// again if another checkout has taken such a tag meanwhile.
+func (b *builder) buildUndisturbed(ctx context.Context, due []*imageBuild) error {
+	var bases []*imageBuild
+	for _, image := range due {
+		bases = append(bases, image.bases...)
+		b.sayNewBases(image)
+		if warning := image.PrivateWarning(ctx, b.engine); warning != "" {
+			b.sayLine("warning: building " + image.name() + ": " + warning)
+		}
 	}
-	for _, user := range image.users {
-		if err := b.upload(ctx, user.Declared, source); err != nil {
+
+	hasLostTag := func(base *imageBuild) bool { return base.isFromSource && !base.result.HasKeptTag(ctx) }
+	for round := 1; ; round++ {
+		if err := b.runAll(ctx, due); err != nil {
 			return err
 		}
+
+		at := slices.IndexFunc(bases, hasLostTag)
+		if at < 0 {
+			return nil
+		}
+		if round == maxRounds {
+			return ui.Failed("other builds on this engine keep replacing the base image %s", bases[at].Tag).
+				WithHint("nothing has changed; repeat the command when they have ended")
+		}
+		b.say(bases[at], "another build on this engine has replaced %s, so the builds run again", bases[at].Tag)
 	}
-	return nil
 }
 
-// runAll runs some builds side by side. The first failure ends the others.
+// runAll runs some builds side by side. Each must come after its bases. The first failure ends the others.
 func (b *builder) runAll(ctx context.Context, due []*imageBuild) error {
 	group, ctx := errgroup.WithContext(ctx)
 	for _, image := range due {
-		group.Go(func() error {
+		image.done = make(chan struct{})
+		group.Go(func() (err error) {
 			for _, base := range image.bases {
+				if !base.isFromSource {
+					continue
+				}
 				select {
 				case <-base.done:
 				case <-ctx.Done():
@@ -213,7 +255,8 @@ func (b *builder) runAll(ctx context.Context, due []*imageBuild) error {
 
 			began := time.Now()
 			b.say(image, "building %s from %s", image.Tag, describeSource(image))
-			err := b.engine.Build(ctx, &image.Job, func(line string) { b.sayLine(image.name() + " | " + line) })
+			progress := func(line string) { b.sayLine(image.name() + " | " + line) }
+			image.result, err = b.engine.Build(ctx, &image.Job, image.built.Inputs, progress)
 			if err != nil {
 				return b.explainFailure(image, err)
 			}

@@ -19,11 +19,14 @@ import (
 // imageBuild is the build of an image, with the services that run it.
 type imageBuild struct {
 	build.Job
-	users []*imageUser // the first one declares the build
-	bases []*imageBuild
-	built core.Built
+	users []*imageUser  // the first one declares the build
+	bases []*imageBuild // of the same command
 
-	isBase bool
+	isFromSource bool // false: its users get an image that exists
+	built        core.Built
+	baseImages   []build.Base // in the order of built.Bases
+
+	result *build.Result // nil: it is not built yet
 	done   chan struct{}
 }
 
@@ -32,6 +35,7 @@ type imageUser struct {
 	*core.Declared
 	revision core.Revision // the desired one; zero: none
 	isWell   bool          // so the nodes have its image
+	isKept   bool          // it goes on with that image
 }
 
 func (b *imageBuild) name() string { return b.users[0].Name }
@@ -52,7 +56,7 @@ func (b *builder) findBuilds(ctx context.Context, set *core.Set) (all []*imageBu
 		at := slices.IndexFunc(all, func(other *imageBuild) bool { return sameImage(other.Tag, job.Tag) })
 		switch {
 		case at < 0:
-			all = append(all, &imageBuild{Job: job, users: []*imageUser{{Declared: d}}, done: make(chan struct{})})
+			all = append(all, &imageBuild{Job: job, users: []*imageUser{{Declared: d}}})
 		case !reflect.DeepEqual(all[at].Build, job.Build):
 			return nil, ui.Failed("%s and %s build different images with the name %s", all[at].name(), d.Name, job.Tag).
 				WithHint("give each image a name of its own")
@@ -65,7 +69,7 @@ func (b *builder) findBuilds(ctx context.Context, set *core.Set) (all []*imageBu
 		}
 	}
 	findBases(all)
-	return all, nil
+	return withBases(all), nil
 }
 
 func (b *builder) findUsers(ctx context.Context, set *core.Set, image *imageBuild) error {
@@ -110,31 +114,42 @@ func findBases(all []*imageBuild) {
 	for _, image := range all {
 		for _, base := range all {
 			if image.Uses(base.Tag) && !base.waitsFor(image) {
-				image.bases, base.isBase = append(image.bases, base), true
+				image.bases = append(image.bases, base)
 			}
 		}
 	}
+}
+
+// withBases returns some builds with those that they wait for. Each comes after its bases.
+func withBases(images []*imageBuild) (ordered []*imageBuild) {
+	for _, image := range images {
+		for _, next := range append(withBases(image.bases), image) {
+			if !slices.Contains(ordered, next) {
+				ordered = append(ordered, next)
+			}
+		}
+	}
+	return ordered
 }
 
 func (b *imageBuild) waitsFor(other *imageBuild) bool {
 	return b == other || slices.ContainsFunc(b.bases, func(base *imageBuild) bool { return base.waitsFor(other) })
 }
 
-// hasRunBuilt reports whether all users have an image that a client has built under this name.
+// hasRunBuilt reports whether a user has an image that instar has built under this name.
 func (b *imageBuild) hasRunBuilt() bool {
-	return !slices.ContainsFunc(b.users, func(u *imageUser) bool {
-		source := u.revision.Spec.Artifact.Source
-		return u.revision.Built == nil || !sameImage(path.Base(source), path.Base(b.Tag))
-	})
+	return slices.ContainsFunc(b.users, func(u *imageUser) bool { return u.revision.Built != nil && u.runsUpload(b.Tag) })
 }
 
-// isUnchanged reports whether all users run well on an image that was built from the same inputs.
-func (b *imageBuild) isUnchanged() bool {
-	isSame := func(u *imageUser) bool { return u.isWell && u.revision.Built.Inputs == b.built.Inputs }
-	if b.built.Inputs == "" || !b.hasRunBuilt() {
-		return false
-	}
-	return !slices.ContainsFunc(b.users, func(u *imageUser) bool { return !isSame(u) })
+// runsUpload reports whether the desired revision has an image that a client has sent under a name.
+func (u *imageUser) runsUpload(tag string) bool {
+	had := u.revision.Spec.Artifact.Origin()
+	return had.IsUploaded() && sameImage(path.Base(had.Source), path.Base(tag))
+}
+
+// waiting returns the users that do not keep their images.
+func (b *imageBuild) waiting() []*imageUser {
+	return slices.DeleteFunc(slices.Clone(b.users), func(u *imageUser) bool { return u.isKept })
 }
 
 // isPulled reports whether the service runs an image of the same repository of a registry.
@@ -146,12 +161,13 @@ func (b *imageBuild) isPulled() bool {
 	return strings.Contains(b.Tag, "/") && repository(b.users[0].revision.Spec.Artifact.Source) == repository(b.Tag)
 }
 
-// keep lets all users go on with the images that they have.
-func (b *imageBuild) keep() {
-	for _, user := range b.users {
-		had := user.revision.Spec.Artifact.Origin()
-		user.Spec.Artifact = core.Artifact{Source: had.Source, Checksum: string(had.Digest)}
-	}
+// keep lets a service go on with the image that it has.
+func (u *imageUser) keep() { u.Spec.Artifact, u.isKept = u.currentArtifact(), true }
+
+// currentArtifact declares the image of the desired revision.
+func (u *imageUser) currentArtifact() core.Artifact {
+	had := u.revision.Spec.Artifact.Origin()
+	return core.Artifact{Source: had.Source, Checksum: string(had.Digest)}
 }
 
 // findArchitecture returns that of the nodes that can run an image; empty: they do not tell.
@@ -173,7 +189,8 @@ func findArchitecture(image *imageBuild, nodes []core.Node) (string, error) {
 		return found, nil
 	}
 	return "", ui.Failed("%s can run on %s, and a build is for one processor", image.name(), english.And(kinds)).
-		WithHint("choose its nodes by a constraint; or push an image for all of them to a registry, and add -no-build")
+		WithHint("choose its nodes by a constraint; or push an image for all of them to a registry, " +
+			"and declare that image without a build")
 }
 
 func mayRunOn(s *core.Spec, node *core.Node) bool {

@@ -48,6 +48,9 @@ func (u commands) revisionShow(c *cli.Context, api *client.Client) error {
 		if r.Built != nil {
 			u.Say("  built     from %s\n", table.Clean(r.Built.Text()))
 		}
+		for _, base := range r.Built.BaseImages() {
+			u.Say("  base      %s %s\n", table.Clean(base.Name), base.Digest)
+		}
 		u.Say("\n")
 		return u.PrintYAML(r.Spec)
 	})

@@ -75,6 +75,9 @@ func (u *uploader) request(ctx context.Context, set *core.Set, isPlanned bool, s
 		}
 		d := &set.Services[at]
 		source, lack := u.findSource(ctx, &d.Spec)
+		if id := u.images[d.Name]; id != "" { // its name may belong to another image by now
+			source, lack = imageSource(d.Spec.Artifact.Source, id), nil
+		}
 		if source == nil || cause.Code != core.CodeNotFound || uploads[d.Name] == maxUploads {
 			if why := u.unbuilt[d.Name]; why != nil && source == nil {
 				return ui.Failed("%s is not built, because %v; and neither this machine nor the nodes can find its image %s",
@@ -104,6 +107,10 @@ func hintUpload(cause *core.Error, d *core.Declared, source *localSource, lack e
 // upload sends the source of a service, and sets its Upload.
 func (u *uploader) upload(ctx context.Context, d *core.Declared, source *localSource) error {
 	shown := table.Clean(d.Spec.Artifact.Source)
+	source, err := u.keepingID(ctx, d, source)
+	if err != nil {
+		return fmt.Errorf("upload %s: %w", shown, err)
+	}
 	upload, err := source.newUpload()
 	if err != nil {
 		return ui.Failed("upload %s: %v", shown, err)

@@ -9,6 +9,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/instarhq/instar/cmd/instar/internal/declaration"
@@ -131,6 +132,30 @@ func findImage(ctx context.Context, name string) (*localSource, error) {
 	if err != nil {
 		return nil, err
 	}
-	write := func(ctx context.Context, w io.Writer) error { return build.Save(ctx, id, w) }
-	return &localSource{name: filepath.Base(name), image: id, write: write}, nil
+	return imageSource(name, id), nil
+}
+
+func imageSource(name, id string) *localSource {
+	write := func(ctx context.Context, w io.Writer) error { return build.SaveExpanded(ctx, id, w) }
+	return &localSource{name: filepath.Base(name), image: id, write: write}
+}
+
+// keepingID returns an image with its layers as they are, if a service knows that image by its id. With expanded
+// layers, an image of the containerd store has another digest, which would fail a checksum, or cause a release.
+func (u *uploader) keepingID(ctx context.Context, d *core.Declared, source *localSource) (*localSource, error) {
+	if source.image == "" {
+		return source, nil
+	}
+	had, err := desiredSpec(ctx, u.api, (&imageUser{Declared: d}).firstService())
+	if err != nil {
+		return nil, err
+	}
+
+	known := []string{d.Spec.Artifact.Source, d.Spec.Artifact.Checksum, string(had.Artifact.Origin().Digest)}
+	if !slices.Contains(known, source.image) {
+		return source, nil
+	}
+	verbatim := *source
+	verbatim.write = func(ctx context.Context, w io.Writer) error { return build.Save(ctx, source.image, w) }
+	return &verbatim, nil
 }

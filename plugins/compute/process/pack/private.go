@@ -34,6 +34,20 @@ func looksPrivate(name string) bool {
 		})
 }
 
+// PrivatePart returns a path with slashes up to its first part that looks private; empty: none does.
+func PrivatePart(path string) string {
+	parts := strings.Split(path, "/")
+	for i, part := range parts {
+		if slices.Contains(packageFolders, part) {
+			break
+		}
+		if looksPrivate(part) {
+			return strings.Join(parts[:i+1], "/")
+		}
+	}
+	return ""
+}
+
 // isWanted reports whether the ignore file has the line !NAME.
 func (i ignored) isWanted(name string) bool {
 	return i.patterns != nil && slices.ContainsFunc(i.patterns.Patterns(), func(p *patternmatcher.Pattern) bool {

@@ -12,9 +12,13 @@ import (
 	"os"
 	"os/exec"
 	"path"
+	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
+
+	"github.com/instarhq/instar/cmd/instar/internal/deploy/dockerfile"
 )
 
 // answerLimit is how long the engine may take to describe itself, or an image.
@@ -59,17 +63,36 @@ func FindImage(ctx context.Context, name string) (string, error) {
 	return ask(ctx, "image", "inspect", "--format", "{{.Id}}", "--", name)
 }
 
-// Save writes an image as an archive. With a name that has no tag, it would have all tags.
-func Save(ctx context.Context, id string, w io.Writer) error { return run(ctx, w, "save", id) }
-
 // Engine is the engine of this machine, which answers.
 type Engine struct {
 	Architecture string // "amd64"
+	Program      string // "docker"
 
-	program string
-	flags   []string // that each build needs
-	env     []string
-	isOld   bool // Docker builds without BuildKit
+	flags       []string // that each build needs
+	env         []string
+	isOld       bool // Docker builds without BuildKit
+	isPodman    bool
+	hasOwnStore bool // the builder does not see the images of the engine
+
+	lookups map[dockerfile.Image]lookup
+
+	mu        sync.Mutex
+	temporary []string // names that this command has given to images
+}
+
+func (e *Engine) hasBuildKit() bool { return !e.isOld && !e.isPodman }
+
+func (e *Engine) removeLater(name string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.temporary = append(e.temporary, name)
+}
+
+// Close removes the names that only this command needed, also after an interruption. An image with another name stays.
+func (e *Engine) Close(ctx context.Context) {
+	if len(e.temporary) > 0 {
+		_, _ = ask(context.WithoutCancel(ctx), append([]string{"rmi", "--"}, e.temporary...)...) // a failed build has none
+	}
 }
 
 // FindEngine returns an error if this machine cannot build.
@@ -85,10 +108,10 @@ func FindEngine(ctx context.Context) (*Engine, error) {
 		return nil, fmt.Errorf("read the version of the engine: %w", err)
 	}
 
-	e := &Engine{Architecture: version.Server.Arch, env: os.Environ()}
-	e.program, _ = findProgram() // it has answered
+	e := &Engine{Architecture: version.Server.Arch, env: os.Environ(), lookups: map[dockerfile.Image]lookup{}}
+	e.Program, _ = findProgram() // it has answered
 	if platform := cmp.Or(version.Server.OsArch, version.Client.OsArch); platform != "" {
-		e.Architecture = path.Base(platform)
+		e.Architecture, e.isPodman = path.Base(platform), true
 		e.flags = []string{"--format", "docker"} // the default has no HEALTHCHECK
 		return e, nil
 	}
@@ -117,4 +140,12 @@ func (e *Engine) chooseBuilder(ctx context.Context, version string) {
 		return
 	}
 	e.flags, e.env = []string{"--load"}, append(e.env, "BUILDX_NO_DEFAULT_ATTESTATIONS=1")
+
+	// `docker build` uses the engine's builder, unless this variable names another one.
+	if os.Getenv("BUILDX_BUILDER") != "" {
+		builder, err := ask(ctx, "buildx", "inspect")
+		e.hasOwnStore = err == nil && !engineDriverRE.MatchString(builder)
+	}
 }
+
+var engineDriverRE = regexp.MustCompile(`(?m)^Driver:\s+docker\s*$`)

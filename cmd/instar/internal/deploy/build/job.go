@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -27,14 +28,16 @@ const (
 	stopPatience = 5 * time.Second
 	// shortestSecret is the length from which a part of a secret is masked.
 	shortestSecret = 4
+
+	// inputsLabel makes other inputs give another image, even if the build cache has all its layers. Otherwise no new
+	// revision would record them, and the next client without that cache would release them.
+	inputsLabel = "com.github.instarhq.inputs"
 )
 
 // Extras are the settings of a compose file that a build block does not have.
 type Extras struct {
 	Flags  []string          // of docker build
 	Values map[string]string // of the variables of secrets; the others come from the environment
-	// Varies: a flag lets the image change although the context has not.
-	Varies bool
 }
 
 // Job is the build of one image.
@@ -85,6 +88,15 @@ func (j *Job) CheckFiles() error {
 
 // Uses reports whether the build may begin with, or copy from, the image with a tag.
 func (j *Job) Uses(tag string) bool {
+	if file, err := j.parse(); err == nil {
+		for _, image := range j.baseImages(file) {
+			if IsSameImage(image.Name, tag) {
+				return true
+			}
+		}
+	}
+
+	// Docker's old builder also runs the stages that the target does not need, and a remote Dockerfile is unknown.
 	text, _ := os.ReadFile(j.dockerfile()) // the build reports that
 	name := regexp.QuoteMeta(strings.TrimSuffix(tag, ":latest")) + `(:latest)?`
 
@@ -94,17 +106,39 @@ func (j *Job) Uses(tag string) bool {
 		slices.ContainsFunc(slices.AppendSeq(slices.Clone(j.Flags), maps.Values(j.Args)), asValue.MatchString)
 }
 
-// Build builds an image, and gives it its tag. say gets each line of the progress.
-func (e *Engine) Build(ctx context.Context, j *Job, say func(string)) error {
+// Result is the image that a build has made.
+type Result struct {
+	ID string
+
+	tag, tagged string // its name, and when it last got one
+}
+
+// HasKeptTag reports whether no other build on the same engine has taken the name of the image since.
+func (r *Result) HasKeptTag(ctx context.Context) bool {
+	now, err := inspect(ctx, r.tag)
+	return err == nil && now.ID == r.ID && now.Metadata.LastTagTime == r.tagged
+}
+
+// Build builds an image, which exists at least until Close, and gives it its tag. say gets each line of the progress.
+func (e *Engine) Build(ctx context.Context, j *Job, inputs core.Digest, say func(string)) (*Result, error) {
 	if e.isOld && len(j.Secrets) > 0 {
-		return errors.New("its secrets need BuildKit: install Docker's plugin buildx, and unset DOCKER_BUILDKIT")
+		return nil, errors.New("its secrets need BuildKit: install Docker's plugin buildx, and unset DOCKER_BUILDKIT")
 	}
 	secrets, err := j.readSecrets()
 	if err != nil {
-		return err
+		return nil, err
 	}
 
-	cmd := exec.CommandContext(ctx, e.program, slices.Concat([]string{"build"}, e.flags, secrets.flags, e.args(j))...)
+	// Another checkout can take the tag at any moment, so the build also gets a name that only this command knows.
+	// Unlike the id from --iidfile, that name keeps the engine from removing an image that has lost its tag.
+	handle := "localhost/instar-build:" + strings.ToLower(rand.Text())
+	e.removeLater(handle)
+	command := []string{"build", "--tag", handle}
+	if inputs != "" {
+		command = append(command, "--label", inputsLabel+"="+string(inputs))
+	}
+
+	cmd := exec.CommandContext(ctx, e.Program, slices.Concat(command, e.flags, secrets.flags, e.args(j))...)
 	cmd.Env, cmd.Stdin = slices.Concat(e.env, secrets.env), strings.NewReader(j.Inline)
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, stopPatience
 
@@ -118,18 +152,19 @@ func (e *Engine) Build(ctx context.Context, j *Job, say func(string)) error {
 
 	end := passLines(output, secrets.mask, say)
 	if err := <-result; err != nil {
-		return &FailedError{fmt.Errorf("%s build: %w", e.program, err), end}
+		return nil, &FailedError{fmt.Errorf("%s build: %w", e.Program, err), end}
 	}
-	return checkArchitecture(ctx, j)
-}
 
-// MissesCache reports whether each build of a job may make another image. Docker's old builder adds a Dockerfile from
-// outside to the context under a random name, and writes that into the .dockerignore, which a COPY can take.
-func (e *Engine) MissesCache(j *Job) bool {
-	inside, err := filepath.Rel(j.Context, j.dockerfile())
-	_, lacksIgnoreFile := os.Stat(filepath.Join(j.Context, ".dockerignore"))
-	isOutside := j.Inline != "" || err != nil || !filepath.IsLocal(inside)
-	return e.isOld && isOutside && lacksIgnoreFile == nil
+	image, err := inspect(ctx, handle)
+	if err != nil {
+		return nil, err
+	}
+
+	// A builder may ignore the platform, and a base image may be for another one.
+	if j.Architecture != "" && image.Architecture != j.Architecture {
+		return nil, fmt.Errorf("the image is for %s, and the nodes are %s", image.Architecture, j.Architecture)
+	}
+	return &Result{ID: image.ID, tag: j.Tag, tagged: image.Metadata.LastTagTime}, nil
 }
 
 func (e *Engine) args(j *Job) []string {
@@ -171,15 +206,6 @@ func passLines(output io.Reader, mask *strings.Replacer, say func(string)) (end 
 			return end
 		}
 	}
-}
-
-// checkArchitecture finds a builder that has ignored the platform, or a base image for another one.
-func checkArchitecture(ctx context.Context, j *Job) error {
-	got, err := ask(ctx, "image", "inspect", "--format", "{{.Architecture}}", "--", j.Tag)
-	if err == nil && j.Architecture != "" && got != j.Architecture {
-		return fmt.Errorf("the image is for %s, and the nodes are %s", got, j.Architecture)
-	}
-	return err
 }
 
 // givenSecrets has what passes the secrets of a job to the engine, and what keeps them out of its output.

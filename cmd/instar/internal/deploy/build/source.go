@@ -1,99 +1,230 @@
 package build
 
 import (
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"hash"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
-	"github.com/moby/patternmatcher"
-	"github.com/moby/patternmatcher/ignorefile"
+	"golang.org/x/crypto/scrypt"
 
+	"github.com/instarhq/instar/cmd/instar/internal/deploy/dockerfile"
 	"github.com/instarhq/instar/cmd/instar/internal/passwords"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/spec"
 )
 
-// Describe returns what a job builds from. What cannot be read stays unknown.
-func (j *Job) Describe(ctx context.Context) (built core.Built) {
+// imageScheme begins an additional context that is an image.
+const imageScheme = "docker-image://"
+
+// Describe returns what a job builds from: the same in each checkout, and with each engine. The engine may be nil.
+// An error says why the inputs are unknown, and the commit is valid all the same.
+func (j *Job) Describe(
+	ctx context.Context, e *Engine, findBase func(dockerfile.Image) (Base, error),
+) (built core.Built, _ error) {
 	if spec.IsRemoteContext(j.Context) {
-		return built
+		return built, errors.New("its context is remote")
+	}
+	built = readCommit(ctx, j.Context)
+
+	file, err := j.parse()
+	switch {
+	case err != nil:
+		return built, fmt.Errorf("instar cannot follow its Dockerfile: %w", err)
+	case file.Downloads:
+		return built, errors.New("it has an ADD of a URL without --checksum")
+	case j.flagValues("--no-cache") != nil:
+		return built, errors.New("it has no_cache")
 	}
 
-	commit, err := j.git(ctx, "rev-parse", "--verify", "HEAD")
-	if err == nil {
-		if changes, err := j.git(ctx, "status", "--porcelain", "--untracked-files=normal", "--", "."); err == nil {
-			built.Commit, built.Uncommitted = commit, changes != ""
+	bases, sources := core.BaseImages{}, slices.Concat(file.Copied, file.Seen)
+	for _, image := range j.baseImages(file) {
+		base, err := findBase(image)
+		if err != nil {
+			return built, err
+		}
+		bases = append(bases, core.BaseImage{Name: image.Name, Architecture: image.Architecture, Digest: base.Digest})
+
+		if base.mayChangeSources(file) {
+			sources, file.Args = everything, slices.Collect(maps.Keys(j.Args))
 		}
 	}
 
-	if !j.Varies && !j.hasPasswordArgument() {
-		built.Inputs, _ = j.digestInputs(ctx, built.Commit) // the build reports a file that it needs, and cannot read
+	sum := sha256.New()
+	in := &inputs{Job: j, sum: sum}
+	in.addSettings(file, bases)
+	if err := in.addContexts(ctx, e, sources); err != nil {
+		return built, err
 	}
-	return built
-}
 
-// hasPasswordArgument reports whether the digest of the inputs could confirm a guess of a password.
-func (j *Job) hasPasswordArgument() bool {
-	for name, value := range j.Args {
-		isPassword := passwords.IsName(name) || passwords.InCommand([]string{value}) != ""
-		if isPassword && value != "" {
-			return true
+	// Every viewer can read the digest, and must not be able to try many guesses of a password against it.
+	digest := sum.Sum(nil)
+	if in.hasPassword {
+		digest, err = scrypt.Key(digest, []byte("instar build"), 1<<17, 8, 1, sha256.Size)
+		if err != nil {
+			return built, err
 		}
 	}
-	return false
+	built.Inputs, built.Bases = core.Digest(fmt.Sprintf("sha256:%x", digest)), &bases
+	return built, nil
 }
 
-func (j *Job) git(ctx context.Context, args ...string) (string, error) {
+func (j *Job) parse() (*dockerfile.File, error) {
+	text := j.Inline
+	if text == "" {
+		data, err := os.ReadFile(j.dockerfile())
+		if err != nil {
+			return nil, err
+		}
+		text = string(data)
+	}
+	return dockerfile.Parse(text, dockerfile.Options{Target: j.Target, Args: j.Args, Architecture: j.Architecture})
+}
+
+func (j *Job) flagValues(name string) (values []string) {
+	for _, flag := range j.Flags {
+		if value, ok := strings.CutPrefix(flag, name+"="); ok {
+			values = append(values, value)
+		}
+	}
+	return values
+}
+
+// baseImages returns the images of a Dockerfile. An additional context takes the place of the image with its name.
+func (j *Job) baseImages(file *dockerfile.File) []dockerfile.Image {
+	images := slices.Clone(file.Images)
+	var added []dockerfile.Image
+	for _, flag := range j.flagValues("--build-context") {
+		name, source, _ := strings.Cut(flag, "=")
+		images = slices.DeleteFunc(images, func(image dockerfile.Image) bool { return IsSameImage(image.Name, name) })
+		if image, ok := strings.CutPrefix(source, imageScheme); ok {
+			added = append(added, dockerfile.Image{Name: image, Architecture: j.Architecture})
+		}
+	}
+	return append(images, added...)
+}
+
+// readCommit leaves the commit empty outside of a repository.
+func readCommit(ctx context.Context, dir string) core.Built {
+	commit, err := git(ctx, dir, "rev-parse", "--verify", "HEAD")
+	if err != nil {
+		return core.Built{}
+	}
+	changes, err := git(ctx, dir, "status", "--porcelain", "--untracked-files=normal", "--", ".")
+	if err != nil {
+		return core.Built{}
+	}
+	return core.Built{Commit: commit, Uncommitted: changes != ""}
+}
+
+func git(ctx context.Context, dir string, args ...string) (string, error) {
 	// A refreshed index would change a context that includes .git.
-	args = append([]string{"--no-optional-locks", "-c", "core.fsmonitor=false", "-C", j.Context}, args...)
+	args = append([]string{"--no-optional-locks", "-c", "core.fsmonitor=false", "-C", dir}, args...)
 	out, err := exec.CommandContext(ctx, "git", args...).Output()
 	return strings.TrimSpace(string(out)), err
 }
 
-// digestInputs returns a digest that changes with all that this machine gives the builder, except for secrets. It is
-// the same in another checkout. In doubt it includes a file, because a needless build does less harm than a missing
-// one.
-func (j *Job) digestInputs(ctx context.Context, commit string) (core.Digest, error) {
-	sum := sha256.New()
-	fmt.Fprintf(sum, "%q %q %q %q %q\n", j.Inline, j.Target, j.Args, j.Flags, j.Architecture)
-	for _, secret := range j.Secrets {
-		fmt.Fprintf(sum, "%q\n", secret.ID)
+// inputs writes all that decides an image into a digest. Revisions keep that digest, so a change of what it writes
+// releases every built service again.
+type inputs struct {
+	*Job
+	sum         io.Writer
+	hasPassword bool
+}
+
+func (in *inputs) addSettings(file *dockerfile.File, bases core.BaseImages) {
+	fmt.Fprintf(in.sum, "%q %q\n", file.Instructions, in.Architecture)
+	for _, base := range bases {
+		fmt.Fprintf(in.sum, "base %q %q\n", base.Name, base.Digest)
 	}
-	if file := j.dockerfile(); file != "" {
-		if err := addFile(sum, file); err != nil {
-			return "", err
+	for _, secret := range in.Secrets { // Docker's cache ignores their values, too
+		fmt.Fprintf(in.sum, "secret %q\n", secret.ID)
+	}
+
+	// The other flags name caches, tags and paths of this machine.
+	fmt.Fprintf(in.sum, "%q %q %q\n", in.flagValues("--label"), in.flagValues("--add-host"), in.flagValues("--network"))
+
+	// An argument that no stage declares, such as a proxy, does not change the image.
+	for _, name := range slices.Sorted(maps.Keys(in.Args)) {
+		isForBuilder := strings.HasPrefix(name, "BUILDKIT_") || name == "SOURCE_DATE_EPOCH"
+		if isForBuilder || slices.Contains(file.Args, name) {
+			value := in.Args[name]
+			fmt.Fprintf(in.sum, "arg %q %q\n", name, value)
+			in.hasPassword = in.hasPassword || passwords.IsName(name) || passwords.InCommand([]string{value}) != ""
 		}
 	}
+}
 
-	root, err := filepath.EvalSymlinks(j.Context)
+func (in *inputs) addContexts(ctx context.Context, e *Engine, sources []string) error {
+	ignoreFile, err := in.ignoreFile(e)
 	if err != nil {
-		return "", err
+		return err
 	}
-	ignored, err := j.readIgnored()
-	if err != nil {
-		return "", err
+	if err := in.addFolder(ctx, in.Context, ignoreFile, sources); err != nil {
+		return err
 	}
 
-	walk := &contextWalk{root: root, commit: commit, ignored: ignored, sum: sum, secrets: j.secretFiles()}
-	err = filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
-		if err := errors.Join(err, ctx.Err()); err != nil {
+	// A client that cannot see a base image does not know of the sources which that image adds.
+	fmt.Fprintf(in.sum, "sources %q\n", sources)
+
+	for _, flag := range in.flagValues("--build-context") {
+		name, source, _ := strings.Cut(flag, "=")
+		fmt.Fprintf(in.sum, "context %q\n", name)
+		if strings.HasPrefix(source, imageScheme) {
+			continue
+		}
+		if spec.IsRemoteContext(source) {
+			return fmt.Errorf("its context %s is remote", name)
+		}
+
+		ignoreFile := filepath.Join(source, ".dockerignore")
+		if e != nil && !e.hasBuildKit() { // not every Podman reads it
+			ignoreFile = os.DevNull
+		}
+		if err := in.addFolder(ctx, source, ignoreFile, everything); err != nil {
 			return err
 		}
-		return walk.add(path, entry)
-	})
-	if err != nil {
-		return "", err
 	}
-	return core.Digest(fmt.Sprintf("sha256:%x", sum.Sum(nil))), nil
+	return nil
+}
+
+func (in *inputs) addFolder(ctx context.Context, dir, ignoreFile string, sources []string) error {
+	f, err := openFolder(dir, ignoreFile)
+	if err != nil {
+		return err
+	}
+	entries, err := f.list(ctx, sources)
+	if err != nil {
+		return err
+	}
+
+	secrets := in.secretFiles()
+	for _, found := range entries {
+		switch {
+		case found.name == ".git": // no two clones have the same files there
+			commit, _ := git(ctx, dir, "rev-parse", "--verify", "HEAD") // a new repository has none
+			fmt.Fprintf(in.sum, "commit %q\n", commit)
+			continue
+		case found.mode&fs.ModeSymlink != 0: // macOS gives it other permissions than Linux
+			found.mode = fs.ModeSymlink
+		case found.mode.IsDir(): // it inherits that bit from the place of the checkout
+			found.mode &^= fs.ModeSetgid
+		}
+
+		in.hasPassword = in.hasPassword || secrets[found.path]
+		if err := errors.Join(ctx.Err(), found.write(in.sum)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (j *Job) secretFiles() map[string]bool {
@@ -106,83 +237,38 @@ func (j *Job) secretFiles() map[string]bool {
 	return files
 }
 
-// readIgnored returns the patterns of .dockerignore. It fails if some builders prefer another file that exists.
-func (j *Job) readIgnored() (*patternmatcher.PatternMatcher, error) {
-	others := []string{filepath.Join(j.Context, ".containerignore")}
-	if file := j.dockerfile(); file != "" {
-		others = append(others, file+".dockerignore", file+".containerignore")
+// EarlierInputs returns the digest that clients recorded before they knew base images. It covers the whole context.
+func (j *Job) EarlierInputs(ctx context.Context, commit string) (core.Digest, error) {
+	ignoreFile := filepath.Join(j.Context, ".dockerignore")
+	if used, _ := j.ignoreFile(nil); used != ignoreFile {
+		return "", fmt.Errorf("earlier clients did not read %s", used)
 	}
-	for _, other := range others {
-		if _, err := os.Stat(other); err == nil {
-			return nil, errors.New("builders differ in the files that they ignore")
+	f, err := openFolder(j.Context, ignoreFile)
+	if err != nil {
+		return "", err
+	}
+	entries, err := f.list(ctx, everything)
+	if err != nil {
+		return "", err
+	}
+
+	sum := sha256.New()
+	fmt.Fprintf(sum, "%q %q %q %q %q\n", j.Inline, j.Target, j.Args, j.Flags, j.Architecture)
+	for _, secret := range j.Secrets {
+		fmt.Fprintf(sum, "%q\n", secret.ID)
+	}
+	if file := j.dockerfile(); file != "" {
+		if err := addFile(sum, file); err != nil {
+			return "", err
 		}
 	}
 
-	text, err := os.ReadFile(filepath.Join(j.Context, ".dockerignore"))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
+	for _, found := range entries {
+		if found.name == ".git" && found.mode.IsDir() {
+			fmt.Fprintln(sum, commit)
+		} else if err := found.write(sum); err != nil {
+			return "", err
+		}
 	}
-	patterns, err := ignorefile.ReadAll(bytes.NewReader(text))
-	if err != nil {
-		return nil, err
-	}
-	return patternmatcher.New(patterns)
-}
-
-// contextWalk adds the files of a context to a digest.
-type contextWalk struct {
-	root, commit string
-	ignored      *patternmatcher.PatternMatcher
-	secrets      map[string]bool // by path
-	sum          hash.Hash
-}
-
-func (w *contextWalk) add(path string, entry fs.DirEntry) error {
-	name, err := filepath.Rel(w.root, path)
-	if err != nil || name == "." {
-		return err
-	}
-
-	isIgnored, err := w.ignored.MatchesOrParentMatches(name)
-	switch {
-	case err != nil:
-		return err
-	case isIgnored && entry.IsDir() && !w.ignored.Exclusions():
-		return filepath.SkipDir
-	case isIgnored:
-		return nil
-	case w.secrets[path]:
-		return errors.New("the context has the file of a secret")
-	case name == ".git" && entry.IsDir(): // no two clones have the same files there
-		fmt.Fprintln(w.sum, w.commit)
-		return filepath.SkipDir
-	}
-
-	info, err := entry.Info()
-	if err != nil {
-		return err
-	}
-	fmt.Fprintf(w.sum, "%q %s\n", name, info.Mode()&^0o020) // the umask of a checkout decides on that bit
-
-	switch {
-	case info.Mode().IsRegular():
-		return addFile(w.sum, path)
-	case info.Mode()&fs.ModeSymlink != 0:
-		target, err := os.Readlink(path)
-		fmt.Fprintf(w.sum, "%q\n", target)
-		return err
-	}
-	return nil
-}
-
-func addFile(to io.Writer, path string) error {
-	file, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-
-	content := sha256.New()
-	_, err = io.Copy(content, file)
-	fmt.Fprintf(to, "%x\n", content.Sum(nil))
-	return errors.Join(err, file.Close())
+	return core.Digest(fmt.Sprintf("sha256:%x", sum.Sum(nil))), nil
 }

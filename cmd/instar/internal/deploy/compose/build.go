@@ -11,6 +11,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/instarhq/instar/cmd/instar/internal/deploy/build"
+	"github.com/instarhq/instar/cmd/instar/internal/deploy/dockerfile"
 	"github.com/instarhq/instar/core/spec"
 )
 
@@ -107,6 +108,24 @@ func (c *converter) writeBuild(s *service, b *block) {
 	c.result.Builds[s.name] = extras
 }
 
+// exposedByBuild returns the TCP ports that the Dockerfile will give to an image.
+func (c *converter) exposedByBuild(s *service) (ports []int) {
+	from := s.Build
+	text := cmp.Or(from.DockerfileInline, readSmall(joinPath(joinPath(c.dir, from.Context), from.Dockerfile)))
+	file, err := dockerfile.Parse(text, dockerfile.Options{Target: from.Target, Args: from.Args.ToMapping()})
+	if err != nil {
+		return nil // the build reports that
+	}
+
+	for _, word := range slices.Concat(file.Exposed...) {
+		if number := portNumber(strings.TrimSuffix(word, "/tcp")); number != 0 {
+			ports = append(ports, number)
+		}
+	}
+	slices.Sort(ports)
+	return slices.Compact(ports)
+}
+
 // contextOf returns a context for the declaration.
 func (c *converter) contextOf(s *service, context string) string {
 	if !spec.IsRemoteContext(context) {
@@ -161,7 +180,6 @@ func (c *converter) addBuildFlags(s *service, to *build.Extras) {
 	if from.Pull {
 		add("--pull", "true")
 	}
-	to.Varies = from.NoCache || from.Pull || len(from.AdditionalContexts) > 0
 }
 
 func sshFlag(key types.SSHKey, absolute func(string) string) string {

@@ -123,6 +123,9 @@ func (c *converter) addImageVolumes(s *service) {
 // addImagePorts declares the ports of EXPOSE, so that they work between nodes. They change no route and no check.
 func (c *converter) addImagePorts(s *service) {
 	exposed := c.Images[s.name].TCPPorts
+	if _, isKnown := c.Images[s.name]; !isKnown && s.Build != nil {
+		exposed = c.exposedByBuild(s)
+	}
 	if s.isOneShot || s.isDetached() || len(exposed) > maxRange {
 		return // the plan names them
 	}
