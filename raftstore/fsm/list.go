@@ -22,8 +22,8 @@ func (m *Machine) Each(kind core.Kind, at uint64, visit func(core.Object) error)
 	return m.view(func(v *view) error { return v.each(kind, "", at, visit) })
 }
 
-// EachCurrent visits the current objects of several kinds, all as of one record, and returns the head of the log at that
-// record. It reads no history.
+// EachCurrent visits the current objects of several kinds, all as of one record, and returns the head of the log at
+// that record. It reads no history.
 func (m *Machine) EachCurrent(kinds []core.Kind, visit func(core.Object) error) (head core.TreeHead, err error) {
 	err = m.view(func(v *view) error {
 		head = v.head()

@@ -2,10 +2,12 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"strconv"
 
 	bolt "go.etcd.io/bbolt"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/audit"
@@ -109,8 +111,11 @@ func (m *Machine) Record(seq uint64) (core.Record, error) {
 		if seq == 0 || seq > v.position.Seq {
 			return v.errNoRecord(seq)
 		}
-		var err error
-		record, err = v.decode(seq)
+		stored, err := v.record(seq)
+		if err != nil {
+			return err
+		}
+		record, err = stored.decode(seq)
 		return err
 	})
 	return record, err
@@ -120,13 +125,10 @@ func (v *view) errNoRecord(seq uint64) error {
 	return core.Errorf(core.CodeNotFound, "record %d does not exist, the log has %d", seq, v.position.Seq)
 }
 
-func (v *view) decode(seq uint64) (core.Record, error) {
-	record, err := v.record(seq)
-	if err != nil {
-		return core.Record{}, err
-	}
-	raw := bytes.Clone(record.raw)
-	if record.leaf == nil {
+// decode returns a record that does not refer to the view.
+func (r storedRecord) decode(seq uint64) (core.Record, error) {
+	raw := bytes.Clone(r.raw)
+	if r.leaf == nil {
 		return audit.DecodeRecord(seq, raw)
 	}
 
@@ -134,7 +136,30 @@ func (v *view) decode(seq uint64) (core.Record, error) {
 	if err != nil {
 		return core.Record{}, fmt.Errorf("record %d: %w", seq, err)
 	}
-	return core.Record{Seq: seq, Txn: txn, LeafHash: core.Hash(record.leaf), Raw: raw}, nil
+	return core.Record{Seq: seq, Txn: txn, LeafHash: core.Hash(r.leaf), Raw: raw}, nil
+}
+
+// recordsPerWorker is the number of records that are worth a goroutine.
+const recordsPerWorker = 64
+
+// decodeAll decodes consecutive records. It uses several cores for many, as in reports and exports.
+func decodeAll(first uint64, stored []storedRecord) ([]core.Record, error) {
+	records := make([]core.Record, len(stored))
+	decodeFrom := func(begin int) (err error) {
+		for i := begin; err == nil && i < min(begin+recordsPerWorker, len(stored)); i++ {
+			records[i], err = stored[i].decode(first + uint64(i))
+		}
+		return err
+	}
+
+	var workers errgroup.Group
+	for begin := recordsPerWorker; begin < len(stored); begin += recordsPerWorker {
+		workers.Go(func() error { return decodeFrom(begin) })
+	}
+	if err := cmp.Or(decodeFrom(0), workers.Wait()); err != nil {
+		return nil, err
+	}
+	return records, nil
 }
 
 // Records returns up to limit records after the given one, with about maxBytes at most. The epoch changes when an
@@ -142,18 +167,22 @@ func (v *view) decode(seq uint64) (core.Record, error) {
 func (m *Machine) Records(after uint64, limit, maxBytes int) (records []core.Record, epoch uint64, err error) {
 	err = m.view(func(v *view) error {
 		epoch = v.epoch
-		for seq, size := after+1, 0; seq <= v.position.Seq && len(records) < limit && size < maxBytes; seq++ {
-			record, err := v.decode(seq)
-			if err != nil && len(records) > 0 {
+		var stored []storedRecord
+		for seq, size := after+1, 0; seq <= v.position.Seq && len(stored) < limit && size < maxBytes; seq++ {
+			record, err := v.record(seq)
+			if err != nil && len(stored) > 0 {
 				break // the next call reports it
 			}
 			if err != nil {
 				return err
 			}
-			records = append(records, record)
-			size += len(record.Raw)
+			stored = append(stored, record)
+			size += len(record.raw)
 		}
-		return nil
+		if len(stored) > 0 {
+			records, err = decodeAll(after+1, stored)
+		}
+		return err
 	})
 	return records, epoch, err
 }
