@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/raftstore/fsm"
 )
 
 // fixture describes the content of a data directory from an earlier version.
@@ -112,7 +113,11 @@ func untar(t *testing.T, path, dir string) {
 func writeFixture(t *testing.T, base string) {
 	t.Helper()
 	dir := t.TempDir()
-	s := openStore(t, Config{Dir: dir, Cluster: "fixture", segmentBytes: 16 << 10})
+	s := openStore(t, Config{Dir: dir, Cluster: "fixture", segmentBytes: 16 << 10, FSM: fsm.Options{Window: 16}})
+	writeHistory(t, s, 1040)
+	if packed, err := s.machine.Pack(t.Context(), nil); err != nil || packed == 0 {
+		t.Fatalf("%d records were packed: %v", packed, err)
+	}
 	for i := range 12 {
 		write(t, s, fmt.Sprint(i), "value")
 		if i == 7 {
