@@ -2,6 +2,7 @@ package state
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"maps"
@@ -16,6 +17,24 @@ type loader interface {
 	Load(
 		ctx context.Context, kinds []core.Kind, visit func(core.Object) error,
 	) (at uint64, later iter.Seq2[core.Record, error], err error)
+}
+
+// errSkipped ends a feed in favour of a new load.
+var errSkipped = errors.New("the records up to the current objects are skipped")
+
+// farBehind is the number of records from which a load is faster than the feed.
+const farBehind = 100_000
+
+// shouldSkip takes what the feed has yielded. A node that was off gets the leader's whole store. The records that it
+// has missed may be those of months, and may have a hole.
+func (s *State) shouldSkip(seq uint64, err error) bool {
+	if _, canLoad := s.source.(loader); !canLoad {
+		return false
+	}
+	if err != nil {
+		return core.CodeOf(err) == core.CodeCorrupt
+	}
+	return s.source.Seq() > seq+farBehind
 }
 
 // loadCurrent replaces all objects with the current ones, and returns the feed of the later records.

@@ -55,7 +55,7 @@ func (s *State) Run(ctx context.Context) error {
 			return ctx.Err()
 		case whole.Err() != nil:
 			return context.Cause(whole)
-		case !errors.Is(err, core.ErrReplaced):
+		case !errors.Is(err, core.ErrReplaced) && !errors.Is(err, errSkipped):
 			return err
 		}
 	}
@@ -68,6 +68,9 @@ func (s *State) follow(ctx context.Context) error {
 		return err
 	}
 	for rec, err := range feed {
+		if s.shouldSkip(rec.Seq, err) {
+			return errSkipped
+		}
 		if err != nil {
 			return fmt.Errorf("follow the change feed after %d: %w", s.applied(), err)
 		}
