@@ -114,12 +114,12 @@ bench-fleet: programs ## a cluster in network namespaces; needs root. FLAGS="-vo
 	@.ci/setup
 	$(RUN) ./e2e/bench/fleet $(BENCH_FLAGS)
 
-bench-%: ## peers, store, failover, proxy, switch, rollout, recreate, docker, vm, idle, audit, scale, rush, environment, address, forward, calls, volumes, ensemble, backup, derive or advisories: measures, writes build/bench-NAME.json
+bench-%: ## peers, store, failover, proxy, switch, rollout, recreate, docker, vm, idle, age, audit, scale, rush, environment, address, forward, calls, volumes, ensemble, backup, derive or advisories: measures, writes build/bench-NAME.json
 	@test -d e2e/bench/$* || { echo "there is no benchmark $*" >&2; exit 2; }
 	@case $* in proxy|store|failover|switch|recreate|address|forward|volumes|backup) .ci/setup .ci/packages-bench ;; docker|vm|peers|derive|environment|ensemble|calls) .ci/setup ;; esac
 	$(RUN) ./e2e/bench/$* $(BENCH_FLAGS)
 
-bench-peers bench-rollout bench-recreate bench-idle bench-docker bench-rush bench-scale bench-environment bench-volumes bench-address bench-backup bench-derive bench-ensemble bench-forward bench-calls: programs
+bench-peers bench-rollout bench-recreate bench-idle bench-age bench-docker bench-rush bench-scale bench-environment bench-volumes bench-address bench-backup bench-derive bench-ensemble bench-forward bench-calls: programs
 bench-advisories: scanner
 bench-vm: programs driver-libvirt
 
