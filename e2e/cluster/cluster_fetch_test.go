@@ -49,4 +49,10 @@ func planWithFetchedPackages(t *testing.T, home string, run func(line string, co
 		run(command+"/unsigned", 1, "is not signed")
 		run(command+"/none", 1, "does not have instar")
 	}
+
+	// The first machine of a new cluster needs no folder with settings.
+	harness.ScriptIn(t, home, `rm n4/instard.hcl
+		sed -i 's|^export root|export SSH_CONNECTION="10.0.0.9 1 10.0.0.4 22" root|' ssh`)
+	run("cluster up -plan -settings nodes ops@n4 -release-key key -releases "+server.URL+"/good", 0,
+		"write the default settings into nodes")
 }

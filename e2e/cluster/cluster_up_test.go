@@ -76,6 +76,7 @@ func TestClusterUpJoinsAndLogsIn(t *testing.T) {
 	token := run("whoami", 0, `admin-\w+`)
 	run("cluster up ops@n1 n2 n3", 0, "(?s)(nothing to do.*){3}")
 	run("whoami", 0, token)
+	run("cluster up -settings nodes ops@n1 n2 n3", 2, "(?s)nodes has no settings.*configure -pull nodes")
 
 	_, err = m.Nodes[0].CLI(ctx, "token", "revoke", token)
 	harness.FailOn(t, err)

@@ -58,6 +58,9 @@ func TestProduction(t *testing.T) {
 		if !regexp.MustCompile("^" + shown + "$").MatchString("\n" + l.run("cd shop; "+c[1])) {
 			t.Errorf("the page shows another output:\n%s", c[0])
 		}
+		if strings.HasPrefix(c[1], "instar cluster up") {
+			outside.usePebble()
+		}
 		if strings.HasPrefix(c[1], "instar apply") {
 			servers[0].await("the shop by HTTPS", visit)
 		}
@@ -86,13 +89,16 @@ func (n *internet) writeProject(page string) {
 	n.t.Cleanup(func() { failOn(n.t, engine.Stop()) })
 	n.env = append(n.env, "DOCKER_HOST="+engine.Endpoint, "INSTAR_INSTALL_DIR="+n.dir)
 
-	n.run("rm instar; mkdir -p shop/nodes; echo sesame >payment.key; echo a-long-password >backup.password")
+	n.run("rm instar; mkdir shop; echo sesame >payment.key; echo a-long-password >backup.password")
 	failOn(n.t, node.BuildPackage(n.t.Context(), n.repository, "./examples/shop", n.dir+"/shop/shop"))
 	n.write("shop/Dockerfile", "FROM scratch\nCOPY shop /\nCMD [\"/shop\", \"-listen\", \":8080\"]\n")
 	for _, file := range pageFile.FindAllStringSubmatch(page, -1) {
 		n.write("shop/"+file[1], file[2])
 	}
+}
 
-	// Only this differs from a reader's project: the authority is pebble.
+// usePebble changes the settings that the page has written. Only this differs from what a reader does.
+func (n *internet) usePebble() {
 	n.write("shop/nodes/voters.hcl", fmt.Sprintf(`acme { directory = "https://%s:14000/dir" }`, n.address))
+	n.run("cd shop; instar cluster configure nodes -yes -hold 15s")
 }

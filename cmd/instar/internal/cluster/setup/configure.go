@@ -47,12 +47,13 @@ func configureCommand(u *ui.UI) *cli.Command {
 // configurer is one run of configure.
 type configurer struct {
 	*session
-	dir    *settings.Directory // nil: -undo
-	listed []string            // the machines of the command line
-	nodes  []*nodeChange
-	status *core.ClusterStatus // nil: a standalone node
-	mask   settings.Mask
-	run    string // see trial.Change
+	dir      *settings.Directory // nil: -undo
+	isNewDir bool                // it had no settings when the command began
+	listed   []string            // the machines of the command line
+	nodes    []*nodeChange
+	status   *core.ClusterStatus // nil: a standalone node
+	mask     settings.Mask
+	run      string // see trial.Change
 }
 
 // configureResult is the output for programs.
@@ -129,25 +130,26 @@ func (r *configurer) readArguments() (err error) {
 		return nil
 	}
 
-	r.dir, err = r.openDirectory(c.Args().First(), c.Bool("pull"))
-	return err
+	return r.openDirectory(c.Args().First(), c.Bool("pull"))
 }
 
 // openDirectory reads a directory, and pins the binaries of -driver in it.
-func (s *session) openDirectory(path string, mayBeEmpty bool) (*settings.Directory, error) {
+func (r *configurer) openDirectory(path string, mayBeEmpty bool) error {
 	dir, err := settings.Open(path)
 	if err != nil {
-		return nil, withHint(err, nothingChanged)
+		return withHint(err, nothingChanged)
 	}
-	if dir.IsEmpty() && !mayBeEmpty {
-		arguments := path
-		if !s.c.IsSet("settings") {
-			arguments = strings.Join(s.c.Args().Slice(), " ")
-		}
-		return nil, ui.Usage("%s has no settings", path).
-			WithHint("this writes those of the machines there: instar cluster configure -pull %s", arguments)
+
+	r.dir, r.isNewDir = dir, dir.IsEmpty()
+	if r.isNewDir && !mayBeEmpty {
+		return refuseEmpty(path, strings.Join(r.c.Args().Slice(), " "))
 	}
-	return dir, s.readBinaries(dir)
+	return r.readBinaries(dir)
+}
+
+func refuseEmpty(path, arguments string) error {
+	return ui.Usage("%s has no settings", path).
+		WithHint("this writes those of the machines there: instar cluster configure -pull %s", arguments)
 }
 
 func (r *configurer) printPlan(pending []*nodeChange) configureResult {

@@ -79,6 +79,9 @@ func (s *session) planUp(ctx context.Context) (*upPlan, error) {
 	}
 
 	if settings != nil {
+		if err := settings.checkNewDir(machines); err != nil {
+			return nil, err
+		}
 		plan.settings, settings.status = settings, planner.status
 		if err := settings.planSettings(ctx, plan); err != nil {
 			return nil, withHint(err, nothingChanged)
@@ -89,6 +92,9 @@ func (s *session) planUp(ctx context.Context) (*upPlan, error) {
 
 func (s *session) printUpPlan(plan *upPlan) {
 	s.Say("cluster %q\n", plan.Cluster)
+	if plan.settings != nil && plan.settings.isNewDir {
+		s.Say("  + write the default settings into %s, which has none yet\n", plan.settings.dir.Path)
+	}
 	for _, n := range plan.Nodes {
 		s.Say("%s   %s at %s   ssh %s\n", s.Style.Bold(n.Node), n.Role, n.Address, n.SSH)
 		offer := n.machine.offer

@@ -14,13 +14,23 @@ import (
 // openSettings reads the directory of -settings; nil: there is none.
 func (s *session) openSettings() (*configurer, error) {
 	if s.c.IsSet("settings") {
-		dir, err := s.openDirectory(s.c.String("settings"), false)
-		return &configurer{session: s, dir: dir}, err
+		r := &configurer{session: s}
+		err := r.openDirectory(s.c.String("settings"), true)
+		return r, err
 	}
 	if s.c.IsSet("driver") {
 		return nil, ui.Usage("-driver needs -settings DIR")
 	}
 	return nil, nil
+}
+
+// checkNewDir refuses a new directory for an existing cluster. It would lack the settings of the members, and the next
+// configure would take those from them.
+func (r *configurer) checkNewDir(machines []*machine) error {
+	if r.isNewDir && slices.ContainsFunc(machines, func(m *machine) bool { return m.membership != nil }) {
+		return refuseEmpty(r.dir.Path, r.dir.Path)
+	}
+	return nil
 }
 
 // planSettings gives the new machines of a plan their configuration from a directory.
