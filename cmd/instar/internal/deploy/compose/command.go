@@ -3,6 +3,7 @@ package compose
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -129,9 +130,9 @@ func (c *converter) moveSecrets(s *service, at key, arguments []string) []string
 		case !ref.isSecret:
 			script += c.marker(*ref)
 		default:
-			form := map[byte]string{0: `"$%s"`, '"': `${%s}`, '\'': `'"$%s"'`}[openQuote(script)]
-			if strings.Contains(script, "<<") {
-				form = `${%s}`
+			form := `${%s}`
+			if !strings.Contains(script, "<<") {
+				form = c.expansionOf(at, *ref, openQuote(script), arguments[:i])
 			}
 			if strings.Contains(script, "<<") || strings.Contains(script, "$(") || strings.Contains(script, "`") {
 				c.note(at, "the script now reads its passwords from env. Check the quotes around them")
@@ -140,6 +141,35 @@ func (c *converter) moveSecrets(s *service, at key, arguments []string) []string
 		}
 	}
 	return slices.Replace(slices.Clone(arguments), i, i+1, script)
+}
+
+// shellSyntax has, for each open quote, the characters that a shell interprets in its script, but not in a variable.
+var shellSyntax = map[byte]string{0: "$`\\\"';&|<>()\n", '"': "$`\\\"", '\'': "'"}
+
+// expansionOf returns the format with which a script reads a secret from a variable, inside of a quote or not. Compose
+// pastes the value into the script instead, so a note names each case in which the shell sees something else.
+func (c *converter) expansionOf(at key, ref reference, quote byte, shell []string) string {
+	hasSyntax := strings.ContainsAny(ref.value, shellSyntax[quote])
+	if hasSyntax {
+		c.note(at, "the script gets %s as it is. Under Compose, the shell interprets its special characters", ref.name)
+	}
+
+	isZsh := func(argument string) bool { return path.Base(argument) == "zsh" }
+	switch {
+	case quote == '"':
+		return `${%s}`
+	case quote == '\'':
+		return `'"$%s"'`
+	case ref.value == "":
+		c.note(at, "the files lack %s, so the script gets it as one word, also if it is empty or has spaces. "+
+			"If that is right, put it in quotes. Otherwise pass it in environment, and write $$ for its $", ref.name)
+		return `"$%s"`
+	case hasSyntax, !strings.ContainsAny(ref.value, " \t"):
+		return `"$%s"`
+	case slices.ContainsFunc(shell, isZsh): // it splits a variable only on request
+		return `${=%s}`
+	}
+	return `${%s}`
 }
 
 // openQuote returns the quote that is open at the end of a script, or 0.
