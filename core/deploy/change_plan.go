@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/patch"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/deploy/support"
 	"github.com/instarhq/instar/core/spec"
@@ -134,8 +135,7 @@ func (e *Engine) planService(r state.Reader, declared *core.Declared) (core.Serv
 		sp.Warnings = append(sp.Warnings, warning)
 	}
 	if sp.Action != core.ActionNone {
-		sp.Warnings = append(sp.Warnings, warnNotHeld(r, &d.Spec)...)
-		sp.Warnings = append(sp.Warnings, support.WarnOfUnseenErrors(&d.Spec)...)
+		sp.Warnings = slices.Concat(sp.Warnings, warnNotHeld(r, &d.Spec), support.WarnOfUnseenErrors(&d.Spec))
 		sp.Warnings = append(sp.Warnings, warnOfLeftData(r, &d)...)
 		sp.Volumes = planning.DescribeVolumes(r, &d)
 		sp.Certificates = describeMissingCertificates(r, &d.Spec)
@@ -143,7 +143,7 @@ func (e *Engine) planService(r state.Reader, declared *core.Declared) (core.Serv
 	if p, kept := PatchedVersion(r, d.Name); kept && p.Source == d.Spec.Artifact.Source {
 		sp.Warnings = append(sp.Warnings, fmt.Sprintf("it was patched and keeps %s instead of %s", p.Source, p.Declared))
 	}
-	sp.Warnings = append(sp.Warnings, warnOfDerived(r, &d)...)
+	sp.Warnings = slices.Concat(sp.Warnings, warnOfDerived(r, &d), patch.Limits(d.Patch, d.Spec.Artifact))
 	diff := slices.Concat(
 		spec.DiffScale(was, d.Scale), spec.DiffPatch(patchSpec(r, d.Name), d.Patch), planning.DiffErrorLimit(r, &d))
 	if len(diff) > 0 {

@@ -45,16 +45,8 @@ func servingRevision(r state.Reader, service string) (core.Revision, error) {
 // of the same source.
 func (f *Feature) newer(ctx context.Context, rev *core.Revision, follow string) (core.Artifact, error) {
 	artifact := rev.Spec.Artifact.Origin()
-	switch {
-	case artifact.Source == "":
-		return artifact, core.Errorf(core.CodeUnsupported, "it has no artifact that could be newer")
-	case artifact.IsUploaded():
-		return artifact, core.Errorf(core.CodeUnsupported, "its artifact was uploaded, so it has no source of newer ones").
-			WithHint("build it again, and apply that")
-	case artifact.Checksum != "":
-		return artifact, core.Errorf(core.CodeUnsupported,
-			"its artifact is declared with a checksum, which nothing newer has").
-			WithHint("declare another version with its checksum, and apply that")
+	if lack := patch.CheckSource(artifact); lack != nil {
+		return artifact, lack
 	}
 	if follow != "" {
 		source, err := f.newestVersion(ctx, rev, follow)

@@ -5,6 +5,7 @@ package notice
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
@@ -15,7 +16,7 @@ type Before func(kind core.Kind, id string) ([]byte, bool)
 
 // Of returns the notices of a record, in the order of its operations.
 func Of(rec *core.Record, before Before) []core.Notice {
-	w := &writer{meta: rec.Txn.Meta, seq: rec.Seq, before: before}
+	w := &writer{meta: rec.Txn.Meta, seq: rec.Seq, before: before, ops: rec.Txn.Ops}
 	for i := range rec.Txn.Ops {
 		w.op = &rec.Txn.Ops[i]
 		if describe := describers[w.op.Kind]; describe != nil {
@@ -80,6 +81,7 @@ type writer struct {
 	meta    core.Meta
 	seq     uint64
 	before  Before
+	ops     []core.Op
 	op      *core.Op // the operation that is being described
 	notices []core.Notice
 	drifts  []serviceDrift
@@ -102,6 +104,22 @@ func oldObject[T any](w *writer) *T {
 	if !there {
 		return nil
 	}
+	var v T
+	if json.Unmarshal(data, &v) != nil {
+		return nil
+	}
+	return &v
+}
+
+// otherObject returns any object as it is after the record; nil if there is none, or if it cannot be decoded.
+func otherObject[T any](w *writer, kind core.Kind, id string) *T {
+	var data []byte
+	if i := slices.IndexFunc(w.ops, func(op core.Op) bool { return op.Kind == kind && op.ID == id }); i >= 0 {
+		data = w.ops[i].Value
+	} else {
+		data, _ = w.before(kind, id) // without it, there is nothing to decode
+	}
+
 	var v T
 	if json.Unmarshal(data, &v) != nil {
 		return nil

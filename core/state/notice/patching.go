@@ -23,6 +23,10 @@ func (w *writer) describePatching() {
 		w.add(core.TopicService, notable, about, "instances of service %s are replaced before they are %s old",
 			now.Service, now.Spec.AgeText())
 	}
+	if limits := w.limitsOf(&now); len(limits) > 0 {
+		w.add(core.TopicService, notable, about, "service %s has a patch block, but %s", now.Service, limits[0])
+		return
+	}
 	if now.Spec.Auto != "" {
 		w.add(core.TopicService, notable, about, "service %s is patched automatically from severity %s on",
 			now.Service, now.Spec.Auto)
@@ -30,6 +34,19 @@ func (w *writer) describePatching() {
 	if now.Spec.Follow != "" {
 		w.add(core.TopicService, notable, about, "service %s follows the versions %s", now.Service, now.Spec.Follow)
 	}
+}
+
+// limitsOf returns what the rules of a service cannot do for its desired revision.
+func (w *writer) limitsOf(p *core.Patching) []string {
+	svc := otherObject[core.Service](w, core.KindService, p.Service)
+	if svc == nil {
+		return nil
+	}
+	revision := otherObject[core.Revision](w, core.KindRevision, core.RevisionID(svc.Name, svc.Revision))
+	if revision == nil {
+		return nil
+	}
+	return patch.Limits(&p.Spec, revision.Spec.Artifact)
 }
 
 // describePatch describes the start and the end of a patch, and the progress of each service and node.
