@@ -163,6 +163,23 @@ type InstanceStatus struct {
 	ReadyUntil time.Time `json:"ready_until,omitzero"`
 	// RollCall is the last Instance.RollCall after which the probes were repeated.
 	RollCall time.Time `json:"roll_call,omitzero"`
+	// SlowStart is set if it has run for a while, and has never passed its checks. Older members ignore it.
+	SlowStart *SlowStart `json:"slow_start,omitempty"`
+	// Undestroyed says why its driver has not destroyed it yet, if that fails or takes long. Older members ignore it.
+	Undestroyed string `json:"undestroyed,omitempty"`
+}
+
+// SlowStart has what may explain why an instance does not become healthy.
+type SlowStart struct {
+	Logs []string `json:"logs,omitempty"` // the last lines it wrote, at most 10
+}
+
+// Lines returns Logs; none if s is nil.
+func (s *SlowStart) Lines() []string {
+	if s == nil {
+		return nil
+	}
+	return s.Logs
 }
 
 // Exit is the result of a task's command.

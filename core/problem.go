@@ -96,6 +96,7 @@ const (
 	ProblemMetricsUnread       ProblemCode = "metrics_unread"
 	ProblemUnobserved          ProblemCode = "unobserved"
 	ProblemIrreplaceable       ProblemCode = "irreplaceable"
+	ProblemNotDestroyed        ProblemCode = "not_destroyed"
 	ProblemTaskFailed          ProblemCode = "task_failed"
 	ProblemTaskMissed          ProblemCode = "task_missed"
 	ProblemTaskPaused          ProblemCode = "task_paused"

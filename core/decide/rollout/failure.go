@@ -304,7 +304,7 @@ func (p *planner) instanceFailure(i int) *core.Failure {
 	case f != nil:
 		return &core.Failure{Message: where + f.Message, Logs: f.Logs, Permanent: f.Permanent}
 	case inst.Status.Unhealthy != "":
-		return &core.Failure{Message: where + inst.Status.Unhealthy}
+		return &core.Failure{Message: where + inst.Status.Unhealthy, Logs: inst.Status.SlowStart.Lines()}
 	case inst.Status.Phase.Over():
 		return &core.Failure{Message: where + inst.Status.Phase.String()}
 	case p.v.node(&inst.Instance).State != NodeReady:

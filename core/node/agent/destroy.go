@@ -16,6 +16,8 @@ const (
 	defaultGrace = 10 * time.Second
 	// troubleAfter is the time after which the status reports that an instance cannot be destroyed.
 	troubleAfter = 10 * time.Second
+	// stuckAfter is the same for a driver that does not answer. It counts from the end of the grace.
+	stuckAfter = 3 * time.Minute
 )
 
 // destroy retries until the driver has destroyed the instance. This succeeds also for an instance that was never
@@ -30,6 +32,7 @@ func (w *worker) destroy(ctx context.Context, recording *archive.Recording) {
 		recording.BeforeDestroy(ctx, w.isServing())
 	}
 	pause := retry.Backoff{First: 500 * time.Millisecond, Most: 30 * time.Second}
+	defer time.AfterFunc(left+stuckAfter, w.reportStuck).Stop()
 	for {
 		killed, err := w.destroyOnce(ctx, left)
 		switch {
@@ -40,6 +43,7 @@ func (w *worker) destroy(ctx context.Context, recording *archive.Recording) {
 				recording.AfterDestroy() // a client that sees the end finds the output
 			}
 			w.advance(core.InstanceGone, func(s *core.InstanceStatus) {
+				s.Undestroyed = ""
 				if last != nil {
 					last(s)
 				}
@@ -56,14 +60,32 @@ func (w *worker) destroy(ctx context.Context, recording *archive.Recording) {
 		}
 		w.log.Warn("cannot destroy the instance, retrying", "error", err)
 		if time.Since(began) > troubleAfter {
-			w.advance(core.InstanceDestroying, func(s *core.InstanceStatus) {
-				s.Failure = &core.Failure{Message: fmt.Sprintf("cannot be destroyed, retrying: %v", err)}
-			})
+			w.reportUndestroyed(err)
 		}
 		if !waitToRetry(ctx, &pause, err) {
 			return
 		}
 	}
+}
+
+// reportUndestroyed reports the error of the driver. An instance that has ended keeps its phase, and the cause of its
+// end.
+func (w *worker) reportUndestroyed(err error) {
+	w.advance(max(w.phase(), core.InstanceDestroying), func(s *core.InstanceStatus) {
+		s.Undestroyed = err.Error()
+		if !s.Phase.Over() {
+			s.Failure = &core.Failure{Message: "cannot be destroyed, retrying: " + s.Undestroyed}
+		}
+	})
+}
+
+// reportStuck reports a driver that has neither destroyed the instance nor returned an error.
+func (w *worker) reportStuck() {
+	w.advance(max(w.phase(), core.InstanceDestroying), func(s *core.InstanceStatus) {
+		if s.Undestroyed == "" && s.Phase != core.InstanceGone {
+			s.Undestroyed = fmt.Sprintf("its driver has not finished in %.0f minutes", stuckAfter.Minutes())
+		}
+	})
 }
 
 // destroyOnce calls the driver once. killed reports whether the instance ran for longer than its grace.

@@ -27,6 +27,7 @@ func (w *worker) serve(ctx context.Context) {
 	if !w.isTask() {
 		checks.Go(func() { w.check(ctx) })
 		checks.Go(func() { w.probeMember(ctx) })
+		checks.Go(func() { w.reportSlowStart(ctx) })
 	}
 	for {
 		select {
@@ -104,7 +105,7 @@ func (w *worker) reportVerdict(v health.Verdict) {
 		s.Healthy, s.Unhealthy, s.HealthySince = v.Healthy, v.Reason, time.Time{}
 		s.Unreached = v.Unreached
 		if v.Healthy {
-			s.HealthySince, s.Verified = s.Updated, true
+			s.HealthySince, s.Verified, s.SlowStart = s.Updated, true, nil
 		}
 	})
 }

@@ -151,7 +151,9 @@ func (h *health) unhealthyRisk(v *state.View, inst *state.UnwellInstance) (r cor
 			r.Hint += "; to replace it: instar instance replace " + inst.ID
 		}
 	}
-	r.Cause = &core.Failure{Message: inst.ID + " on " + inst.Node + ": " + inst.Status.Unhealthy}
+	r.Cause = &core.Failure{
+		Message: inst.ID + " on " + inst.Node + ": " + inst.Status.Unhealthy, Logs: reported.SlowStart.Lines(),
+	}
 	return r
 }
 

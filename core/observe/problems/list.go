@@ -91,6 +91,7 @@ func (f *Finder) inState(v *state.View) []core.Risk {
 		replicaRisks(v),
 		serviceRisks(v),
 		healthRisks(v, f.Steady()),
+		undestroyedRisks(v),
 		routeRisks(v),
 		deploy.CopyRisks(v, now),
 		deploy.RouteRisks(v, now),

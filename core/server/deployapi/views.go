@@ -136,7 +136,7 @@ func troubleOf(inst core.Instance, status core.InstanceStatus) (core.Trouble, bo
 	case status.Failure != nil:
 		t.Message, t.Logs = status.Failure.Message, status.Failure.Logs
 	case status.Unhealthy != "":
-		t.Message = status.Unhealthy
+		t.Message, t.Logs = status.Unhealthy, status.SlowStart.Lines()
 	default:
 		return t, false
 	}

@@ -114,4 +114,5 @@ func (u commands) printRollout(v *core.RolloutView) {
 	for _, line := range progress.Lines(v, time.Now(), u.Style) {
 		u.Tell("%s\n", line)
 	}
+	u.Say("%s", progress.Output(v))
 }

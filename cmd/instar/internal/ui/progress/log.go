@@ -3,6 +3,7 @@ package progress
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,7 +15,7 @@ import (
 type log struct {
 	w      io.Writer
 	last   map[string]said
-	output map[string]string // the last output of ended instances that was printed
+	output map[string]string // the last output of an instance that was printed
 	waits  map[string]waiting
 }
 
@@ -63,6 +64,11 @@ func (l *log) news(v *core.RolloutView, now time.Time) string {
 	if why := l.longWait(v, now); why != "" {
 		return "waiting: " + why + "\n"
 	}
+	if t := troubleWithOutput(v); t != nil {
+		if lines := l.newOutput(id, t.Instance, t.Logs); lines != "" {
+			return "the last lines of " + t.Instance + ":\n" + lines
+		}
+	}
 
 	progress := describeProgress(&v.Rollout, &v.Progress)
 	if progress == "" || progress == last.progress || now.Sub(last.at) < progressEvery {
@@ -110,16 +116,34 @@ func (l *log) lastOutput(r *core.Rollout) string {
 	if r.Failure == nil || r.Phase >= core.RolloutSwitching {
 		return ""
 	}
-	var out strings.Builder
-	for _, line := range r.Failure.Logs {
-		fmt.Fprintf(&out, "    | %s\n", table.Clean(line))
-	}
-	// The output may contain paths with the id of the instance.
 	instance, _, _ := strings.Cut(r.Failure.Message, " on ")
-	text := strings.ReplaceAll(out.String(), instance, "")
-	if l.output[r.ID()] == text {
+	return l.newOutput(r.ID(), instance, r.Failure.Logs)
+}
+
+// newOutput formats the output of an instance of a rollout, unless it has been printed.
+func (l *log) newOutput(rollout, instance string, lines []string) string {
+	out := formatOutput(lines)
+	text := strings.ReplaceAll(out, instance, "") // the output may contain paths with the id of the instance
+	if l.output[rollout] == text {
 		return ""
 	}
-	l.output[r.ID()] = text
+	l.output[rollout] = text
+	return out
+}
+
+func formatOutput(lines []string) string {
+	var out strings.Builder
+	for _, line := range lines {
+		fmt.Fprintf(&out, "    | %s\n", table.Clean(line))
+	}
 	return out.String()
+}
+
+// troubleWithOutput returns an instance for which a rollout waits, and whose last lines are known; nil: none.
+func troubleWithOutput(v *core.RolloutView) *core.Trouble {
+	i := slices.IndexFunc(v.Progress.Troubles, func(t core.Trouble) bool { return len(t.Logs) > 0 })
+	if i < 0 || v.Rollout.Phase > core.RolloutSwitching {
+		return nil
+	}
+	return &v.Progress.Troubles[i]
 }

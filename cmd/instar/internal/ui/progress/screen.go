@@ -39,8 +39,13 @@ func (b *block) Show(views []core.RolloutView, now time.Time) error {
 	}
 	width := b.width()
 	b.drawn, b.style.Columns = 0, width
+	hasOutput := false // only one instance gets that room, because a block above the top of the screen cannot be redrawn
 	for i := range views {
 		text := b.style.Wrap(strings.Join(Lines(&views[i], now, b.style), "\n"))
+		if output := Output(&views[i]); output != "" && !hasOutput {
+			text += "\n" + strings.TrimSuffix(output, "\n")
+			hasOutput = true
+		}
 		for line := range strings.SplitSeq(text, "\n") {
 			out.WriteString(b.style.Own("\x1b[2K") + cut(line, width) + "\n")
 			b.drawn++
@@ -49,6 +54,15 @@ func (b *block) Show(views []core.RolloutView, now time.Time) error {
 	out.WriteString(b.style.Own("\x1b[J")) // fewer lines than before leave nothing behind
 	_, err := io.WriteString(b.w, out.String())
 	return err
+}
+
+// Output returns the last lines of an instance for which a rollout waits, to follow its Lines; empty: there are none.
+func Output(v *core.RolloutView) string {
+	t := troubleWithOutput(v)
+	if t == nil {
+		return ""
+	}
+	return "   the last lines of " + t.Instance + ":\n" + formatOutput(t.Logs)
 }
 
 // cut shortens a line to the width of the terminal: a wrapped line would break the count of lines. Escape sequences
