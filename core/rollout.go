@@ -30,6 +30,9 @@ type Rollout struct {
 	// FromCount is the count of From: the service's count before the rollout, which it gets back if the rollout does
 	// not succeed.
 	FromCount int `json:"from_count,omitempty"`
+	// FromFailed: From has failed in its own rollout, and has only kept the traffic because no other revision could take
+	// it. Older members ignore it.
+	FromFailed bool `json:"from_failed,omitempty"`
 	// Backoff delays replacements of the revision that is not active: To before the switch, From after it.
 	Backoff *Backoff `json:"backoff,omitempty"`
 	// Repeats counts how often instances of To ended in the same way before the switch; nil: never.
@@ -83,6 +86,17 @@ func (r *Rollout) ServeToo() []int {
 // GoesOn reports whether the rollout went to a revision that served already, because it superseded a rolling one
 // half-way. Then that revision was not verified again.
 func (r *Rollout) GoesOn() bool { return len(r.History) > 0 && r.History[0].Phase == RolloutSwitching }
+
+// KeepsWarm reports whether From has instances that are worth a rollback while the rollout is retiring.
+func (r *Rollout) KeepsWarm() bool { return r.FromCount > 0 && !r.FromFailed }
+
+// LastNote returns why the rollout has entered its current phase; empty: unknown.
+func (r *Rollout) LastNote() string {
+	if len(r.History) == 0 {
+		return ""
+	}
+	return r.History[len(r.History)-1].Note
+}
 
 // LeadsTo returns the revision that will have the traffic at the end of the rollout, if nothing fails from now on. The
 // result has no meaning for a superseded rollout.

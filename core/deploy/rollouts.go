@@ -26,7 +26,7 @@ func (e *Engine) Abort(ctx context.Context, meta core.Meta, id string) (core.App
 			return rollout.Change{Service: s.View.Service, Goal: s.View.Service.Active, Note: note}, nil
 		case r.Phase.Over():
 			return rollout.Change{}, core.Errorf(core.CodeConflict, "rollout %s has already ended: %s", id, r.Phase).
-				WithObject(core.KindRollout, id).WithHint("%s", undo.Advice(&r, s.View.Service.Active))
+				WithObject(core.KindRollout, id).WithHint("%s", undo.Advice(&r, &s.View.Service))
 		}
 		s.asked.kind, s.asked.ends = kindRollback, []string{service}
 		if err := e.admit(s.Tx, s.asked); err != nil {

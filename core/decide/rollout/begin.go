@@ -69,7 +69,7 @@ func Begin(v View, start Start, now time.Time) (Change, error) {
 	c.Begun = &core.Rollout{
 		Format: core.Format, Service: s.Name, Number: s.Rollouts, Kind: start.Kind,
 		From: s.Active, To: start.To, Started: now, Reason: start.Reason, Author: start.Author,
-		Deadline: now.Add(progressTimeout(v.spec(start.To))),
+		Deadline: now.Add(progressTimeout(v.spec(start.To))), FromFailed: hasActiveFailed(&v),
 	}
 	phase := core.RolloutProvisioning
 	if s.Active != 0 {
@@ -117,6 +117,9 @@ func supersede(r *core.Rollout, s *core.Service, to int, now time.Time) (*core.R
 	}
 	ended := *r
 	note := fmt.Sprintf("superseded by a rollout to revision %d", to)
+	if to == s.Active { // no other rollout begins
+		note = fmt.Sprintf("revision %d was applied again", to)
+	}
 	phase := core.RolloutSuperseded
 	if r.Phase == core.RolloutRetiring {
 		phase = core.RolloutSucceeded
@@ -161,6 +164,15 @@ func returnToActive(c Change, r *core.Rollout, start *Start) Change {
 func HasFailedBake(v *View) bool {
 	r := v.Rollout
 	return r != nil && r.Phase == core.RolloutFailed && !r.SwitchedAt.IsZero() && r.To == v.Service.Active
+}
+
+// hasActiveFailed reports whether the active revision has failed in its own rollout. Later rollouts that have not
+// replaced it pass that on.
+func hasActiveFailed(v *View) bool {
+	if r := v.Rollout; r != nil && r.From == v.Service.Active {
+		return r.FromFailed
+	}
+	return HasFailedBake(v)
 }
 
 // RepeatBake begins another bake of a revision that failed in its bake, because it was applied again.

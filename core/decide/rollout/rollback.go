@@ -28,7 +28,7 @@ func Abort(v View, reason string) (Change, error) {
 	case r.Phase == core.RolloutRetiring:
 		return Change{}, conflict("rollout %s is complete: revision %d serves, and revision %d is only kept warm",
 			r.ID(), r.To, r.From).
-			WithHint("%s", undo.Advice(r, v.Service.Active))
+			WithHint("%s", undo.Advice(r, &v.Service))
 	case r.Phase == core.RolloutRollingBack, r.AbortAsked != "":
 		return Change{Service: v.Service, Goal: r.From, Note: fmt.Sprintf("rollout %s is rolling back already", r.ID())}, nil
 	case r.Phase >= core.RolloutSwitching && r.From == 0:
@@ -110,6 +110,9 @@ func (v *View) isCramped(to, count int) bool {
 
 func (v *View) warnOfRollback(start *Start, history []core.Rollout) (warnings []string) {
 	name := v.Service.Name
+	if doubt := doubtAbout(history, start.To); doubt != "" {
+		warnings = append(warnings, name+": "+doubt)
+	}
 	if start.OneByOne {
 		warnings = append(warnings, name+": there is no room for both revisions, so the instances are replaced one by "+
 			"one, and both serve meanwhile")
@@ -130,6 +133,25 @@ func (v *View) warnOfRollback(start *Start, history []core.Rollout) (warnings []
 			name, start.To, english.Count(left.FromCount, "instance"), start.Count, left.FromCount))
 	}
 	return warnings
+}
+
+// doubtAbout says why a revision is a poor goal for a rollback; empty: the stored rollouts have no reason.
+func doubtAbout(history []core.Rollout, revision int) string {
+	var last core.Rollout
+	for i := range history {
+		if r := &history[i]; r.To == revision && r.Number > last.Number {
+			last = *r
+		}
+	}
+
+	switch {
+	case last.Number == 0:
+	case !HasServed(history, revision):
+		return fmt.Sprintf("revision %d has never served; details: instar rollout show %s", revision, last.ID())
+	case last.Failure != nil && last.AbortAsked == "" && !last.Phase.Good():
+		return fmt.Sprintf("revision %d has failed before; details: instar rollout show %s", revision, last.ID())
+	}
+	return ""
 }
 
 // HasServed reports whether a revision has had the traffic, according to the stored rollouts.

@@ -8,31 +8,53 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// Command returns the command that undoes a rollout; empty: there is none.
+// Goal returns the revision that a hint may offer in place of that of a rollout; 0: none. It is the one that had the
+// traffic before. A revision that was only desired, as that of a superseded rollout, is no goal.
+func Goal(r *core.Rollout) int {
+	if r.FromFailed {
+		return 0
+	}
+	return r.From
+}
+
+// Command returns the command that undoes the newest rollout of a service; empty: there is none.
 func Command(r *core.Rollout) string {
 	switch {
-	case r.From == 0:
+	case Goal(r) == 0:
 		return ""
 	case r.Environment != nil && r.Kind == core.RolloutRollback:
 		return "" // only an apply returns all services to the newer revisions
 	case r.Environment != nil:
 		return "instar rollback -environment " + r.Environment.Name
 	case r.Kind == core.RolloutRollback: // without -to, the command would change nothing
-		return fmt.Sprintf("instar rollback %s -to %d", r.Service, r.From)
+		return CommandWithGoal(r)
 	}
 	return "instar rollback " + r.Service
 }
 
+// CommandWithGoal returns a command that names the goal, so that later rollouts do not change its meaning.
+func CommandWithGoal(r *core.Rollout) string {
+	return fmt.Sprintf("instar rollback %s -to %d", r.Service, Goal(r))
+}
+
 // Hint offers the command while the revision of the rollout is the active one; empty: there is none.
-func Hint(r *core.Rollout, active int) string {
+func Hint(r *core.Rollout, svc *core.Service) string {
 	command := Command(r)
-	if command == "" || r.To != active {
+	if command == "" || r.To != svc.Active {
 		return ""
+	}
+
+	// Without a goal, the command would undo the later rollout. That of an environment takes no goal.
+	if r.Number != svc.Rollouts {
+		if r.Environment != nil {
+			return ""
+		}
+		command = CommandWithGoal(r)
 	}
 	return fmt.Sprintf("%#q returns to revision %d", command, r.From)
 }
 
 // Advice is Hint for a refusal, which must always say what to do.
-func Advice(r *core.Rollout, active int) string {
-	return cmp.Or(Hint(r, active), "`instar service history "+r.Service+"` lists the revisions")
+func Advice(r *core.Rollout, svc *core.Service) string {
+	return cmp.Or(Hint(r, svc), "`instar service history "+r.Service+"` lists the revisions")
 }

@@ -1,6 +1,7 @@
 package problems
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -39,6 +40,10 @@ func rolloutRisks(v *state.View, svc *core.Service, now time.Time) []core.Risk {
 		"rollout %s has failed, so service %s stays at revision %d", id, svc.Name, svc.Active)
 	if svc.Active == 0 {
 		p.Severity, p.Message = core.SeverityWarning, "service "+svc.Name+" has never served: rollout "+id+" has failed"
+	}
+	if svc.Active == r.To {
+		p.Message = fmt.Sprintf("rollout %s has failed, but service %s keeps revision %d, because no other one runs",
+			id, svc.Name, r.To)
 	}
 	p.Subject, p.Since, p.Cause = id, r.PhaseAt, r.Failure
 	return []core.Risk{p}

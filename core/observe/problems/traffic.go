@@ -100,7 +100,7 @@ func requestRisks(v *state.View, reports []hosts.Report, now time.Time) (out []c
 		if failed >= minFailedRequests && failed >= total*minFailedShare {
 			hint := fmt.Sprintf("read `instar logs %s`", name)
 			newest, _ := state.Rollouts.Get(v, core.RolloutID(name, svc.Rollouts))
-			if back := undo.Hint(&newest, svc.Active); back != "" {
+			if back := undo.Hint(&newest, &svc); back != "" {
 				hint += "; if a deploy has caused it, " + back
 			}
 			if hasJustMoved(v, name, now) {

@@ -37,6 +37,7 @@ func (w *writer) describeService() {
 			now.Name, before.Count, english.Count(now.Count, "instance"))
 	}
 	w.describeRoom(&now, before, about)
+	w.describeRetirement(&now, before, about)
 	if b := now.Backoff; b != nil && b.Failures > 1 &&
 		(before == nil || before.Backoff == nil || before.Backoff.Failures < b.Failures) {
 		w.add(core.TopicService, warning, about,
@@ -109,7 +110,10 @@ func (w *writer) describeRollout() {
 		before != nil && before.Phase == now.Phase && before.Current().Weight == now.Current().Weight {
 		return
 	}
-	severity, sentence := describePhase(&now, before)
+	severity, sentence := describePhase(&now)
+	if now.Phase.Done() {
+		severity, sentence = describeEnd(&now, before, otherObject[core.Service](w, core.KindService, now.Service))
+	}
 	if sentence != "" {
 		w.add(core.TopicRollout, severity, about, "rollout %s%s", now.ID(), sentence)
 	}
@@ -130,7 +134,7 @@ func (w *writer) describeVerdict() {
 }
 
 // describePhase returns the end of a sentence that begins with the rollout.
-func describePhase(r *core.Rollout, before *core.Rollout) (core.Severity, string) {
+func describePhase(r *core.Rollout) (core.Severity, string) {
 	why := ""
 	if r.Failure != nil {
 		why = withReason(r.Failure.Message)
@@ -164,21 +168,8 @@ func describePhase(r *core.Rollout, before *core.Rollout) (core.Severity, string
 		return notable, " switches the traffic to revision " + number(r.To)
 	case core.RolloutBaking:
 		return notable, ": revision " + number(r.To) + " has the traffic and is watched"
-	case core.RolloutRetiring:
-		return notable, " is done: revision " + number(r.To) + " serves, revision " + number(r.From) + " stays warm"
-	case core.RolloutSucceeded:
-		if before != nil && before.Phase == core.RolloutRetiring {
-			return notable, ": revision " + number(r.From) + " is retired"
-		}
-		return notable, " has succeeded: revision " + number(r.To) + " serves"
 	case core.RolloutRollingBack:
 		return warning, " goes back to revision " + number(r.From) + why
-	case core.RolloutRolledBack:
-		return warning, " is rolled back: revision " + number(r.From) + " serves" + why
-	case core.RolloutFailed:
-		return warning, " has failed" + why
-	case core.RolloutSuperseded:
-		return notable, " is superseded by a newer one"
 	default:
 		return notable, " is " + r.Phase.String()
 	}

@@ -232,7 +232,7 @@ func (u commands) apply(c *cli.Context, api *client.Client) error {
 	err = follow.Applied(u.UI, c, api, applied, "applied", follow.AsPlanned(&plan))
 	u.reportUnwell(c, api, &plan)
 	if len(applied.Rollouts) > 0 && !c.Bool("detach") && !ui.ForPrograms(c) {
-		defer u.sayVersions(c, api, &set, &plan)
+		defer u.sayVersions(c, api, &set, &plan, applied.Rollouts)
 	}
 	if err != nil || c.Bool("detach") {
 		return err

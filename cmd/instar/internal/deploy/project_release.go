@@ -10,10 +10,11 @@ import (
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/core/decide/undo"
 )
 
 // sayVersions ends the release of a project: what each service runs now, and the command that takes the project back.
-func (u commands) sayVersions(c *cli.Context, api *client.Client, set *core.Set, plan *core.Plan) {
+func (u commands) sayVersions(c *cli.Context, api *client.Client, set *core.Set, plan *core.Plan, rollouts []string) {
 	members := inReleaseOrder(set)
 	if len(members) == 0 || c.Err() != nil {
 		return
@@ -35,10 +36,11 @@ func (u commands) sayVersions(c *cli.Context, api *client.Client, set *core.Set,
 			revision, _ := api.Revision(c.Context, d.Name, active) // without it, the number must do
 			version = fmt.Sprintf("revision %d, %s", active, revision.Spec.Artifact.Source)
 		}
-		u.Say("  %s: %s (%s)\n", d.Name, table.Clean(version), describeOutcome(planned, &v.Service))
+		r := findRollout(rollouts, &v)
+		u.Say("  %s: %s (%s)\n", d.Name, table.Clean(version), describeOutcome(planned, &v.Service, r))
 
-		if planned.From != 0 && v.Service.Revision != planned.From {
-			back = slices.Insert(back, 0, fmt.Sprintf("instar rollback %s -to %d", d.Name, planned.From))
+		if r != nil && undo.Goal(r) != 0 && v.Service.Revision != r.From {
+			back = slices.Insert(back, 0, undo.CommandWithGoal(r))
 		}
 	}
 
@@ -47,14 +49,27 @@ func (u commands) sayVersions(c *cli.Context, api *client.Client, set *core.Set,
 	}
 }
 
-func describeOutcome(planned *core.ServicePlan, now *core.Service) string {
+// findRollout returns the newest rollout of a service if it is a part of this release, and otherwise nil.
+func findRollout(ids []string, v *core.ServiceView) *core.Rollout {
+	if v.Rollout == nil || !slices.Contains(ids, v.Rollout.Rollout.ID()) {
+		return nil
+	}
+	return &v.Rollout.Rollout
+}
+
+// describeOutcome compares a service with its plan. r is the result of findRollout.
+func describeOutcome(planned *core.ServicePlan, now *core.Service, r *core.Rollout) string {
 	switch {
-	case now.Revision != now.Active:
+	case r != nil && !r.Phase.Done():
 		return "its rollout continues"
+	case r == nil && now.Revision != planned.To:
+		return "changed by another command"
 	case now.Active != planned.To:
 		return "NOT released"
-	case now.Active == planned.From:
+	case r == nil, r.To != planned.To:
 		return "unchanged"
+	case r.Phase == core.RolloutFailed:
+		return "its rollout has FAILED"
 	}
 	return "released"
 }

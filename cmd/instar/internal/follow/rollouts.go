@@ -192,8 +192,15 @@ func (w *waiter) outcome(ctx context.Context) error {
 
 // describeResult says what serves after a rollout. One that is undone has not verified the old revision.
 func (w *waiter) describeResult(ctx context.Context, r *core.Rollout) (result string, isWell bool) {
+	v, _ := w.client.Service(ctx, r.Service, 0) // without it, the rollout is all that is known
+	if v.Service.Rollouts > r.Number && v.Service.Active != r.LeadsTo() {
+		return fmt.Sprintf("service %s: a later rollout has given the traffic to revision %d",
+			r.Service, v.Service.Active), false
+	}
+	if v.Service.Active != 0 && v.Service.Count == 0 {
+		return fmt.Sprintf("service %s: revision %d is active, without instances", r.Service, v.Service.Active), true
+	}
 	if isUndone := r.From != 0 && r.LeadsTo() != r.To; isUndone {
-		v, _ := w.client.Service(ctx, r.Service, 0) // without it, the rollout is all that is known
 		why := MemberLeft(&v)
 		if why == "" && v.Service.Count > 0 && v.Healthy == 0 {
 			why = "no instance is healthy"
@@ -215,10 +222,10 @@ func serves(revision int) string {
 func (w *waiter) explain(r *core.Rollout, result string) {
 	message, logs := r.Reason, []string(nil)
 	switch {
+	case r.Phase == core.RolloutSuperseded:
+		message = r.LastNote()
 	case r.Failure != nil:
 		message, logs = r.Failure.Message, r.Failure.Logs
-	case r.Phase == core.RolloutSuperseded && len(r.History) > 0:
-		message = r.History[len(r.History)-1].Note
 	}
 	w.TellErr("%s %s\n", w.Style.Bad(fmt.Sprintf("rollout %s %s:", r.ID(), r.Phase)), table.Clean(message))
 	troubles := w.troubles[r.ID()]

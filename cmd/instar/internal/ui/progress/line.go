@@ -81,7 +81,7 @@ func describeCanary(r *core.Rollout, p *core.Progress) string {
 }
 
 func describeWarm(r *core.Rollout, p *core.Progress) string {
-	if r.From == 0 || p.KeepUntil.IsZero() {
+	if !r.KeepsWarm() || p.KeepUntil.IsZero() {
 		return core.RolloutSucceeded.String()
 	}
 

@@ -47,7 +47,7 @@ func Lines(v *core.RolloutView, now time.Time, style table.Style) []string {
 	if v.Progress.Waiting != "" && !r.Phase.Done() {
 		out = append(out, style.Faint("   waiting: ")+table.Clean(v.Progress.Waiting))
 	}
-	if command := undo.Command(r); r.Phase == core.RolloutRetiring && command != "" {
+	if command := undo.Command(r); r.Phase == core.RolloutRetiring && r.KeepsWarm() && command != "" {
 		out = append(out, style.Faint("   to return to it: ")+command)
 	}
 	if !r.Phase.Done() {
@@ -194,7 +194,7 @@ func warm(r *core.Rollout, p *core.Progress) string {
 }
 
 func retiring(r *core.Rollout, p *core.Progress) string {
-	if r.From == 0 || p.KeepUntil.IsZero() {
+	if !r.KeepsWarm() || p.KeepUntil.IsZero() {
 		return ""
 	}
 	return fmt.Sprintf("revision %d stays warm until %s", r.From, table.Clock(p.KeepUntil))
@@ -208,6 +208,9 @@ func columns(left, right string) string {
 }
 
 func why(r *core.Rollout) string {
+	if r.Phase == core.RolloutSuperseded {
+		return r.LastNote()
+	}
 	if r.Failure != nil {
 		return r.Failure.Message
 	}

@@ -17,6 +17,7 @@ const starting = "shop/2: starting and checking 3 instances of revision 2\n"
 func rollout(phase core.RolloutPhase) core.RolloutView {
 	r := core.Rollout{
 		Service: "shop", Number: 2, From: 1, To: 2, Phase: phase, Started: start, PhaseAt: start.Add(10 * time.Second),
+		FromCount: 3,
 	}
 	for _, p := range []core.RolloutPhase{
 		core.RolloutProvisioning, core.RolloutVerifying, core.RolloutSwitching, core.RolloutBaking,
