@@ -20,6 +20,12 @@ func TestHistoriesOfTheRandomOperator(t *testing.T) {
 	replayHistories(t, harness.Built.Bin, "simulate/testdata/*.txtar")
 }
 
+func TestI13EventsAndCountsOfTheRandomOperator(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	replayHistories(t, harness.Built.Bin, "simulate/testdata/facts/*.txtar")
+}
+
 func TestBadDaysOfTheRandomOperator(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()

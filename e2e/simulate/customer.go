@@ -20,6 +20,7 @@ const briefly = 700 * time.Millisecond
 
 // ask sends one request to the route of a service on a node. With a number, it is a write.
 func (w *world) ask(ctx context.Context, at int, service, number string, limit time.Duration) (a answer, err error) {
+	defer func() { w.sent.add(service, err) }()
 	method := http.MethodGet
 	if number != "" {
 		method = http.MethodPost

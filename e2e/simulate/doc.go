@@ -9,6 +9,8 @@
 // Exit code 0 narrows them to what was asked for, and any other end allows the old and the new. It checks that after
 // each step. In the end all faults are healed, and the cluster must come to rest (rest.go).
 // The operator also types the commands that instar prints, and none may be refused (hints.go).
+// It compares the events with the processes that run and the revision that answers (events.go), and the measured load
+// with the requests that it has sent (counts.go).
 //
 // Every second history is a bad day (draw_bad_day.go). It has one service with data, and losses that stay (losses.go).
 // The operator then types what refusals and the status recommend (advice.go). These checks are about data:

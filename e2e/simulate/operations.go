@@ -149,6 +149,8 @@ var operations = []operation{
 	{name: "heal", cause: (*world).heal},
 	{name: "sleep", cause: (*world).sleep},
 	{name: "type-hints", isRoutine: true},
+	{name: "crowd", isRoutine: true, isNew: true, draw: drawCrowd},
+	{name: "count-requests", isRoutine: true},
 
 	// Only hints lead to this.
 	{name: "policy except", promise: func(c *claim) { c.hasPolicy = false }},

@@ -46,6 +46,9 @@ type player struct {
 	hasUnfinished bool
 	namedLosses   []string // the failovers whose loss the status has named
 
+	events eventReader
+	crowds map[string]*crowd // by service
+
 	offered []hint            // by the last command, and not typed yet
 	unread  []*claim          // have ended in the background
 	helps   map[string]result // by command line
@@ -64,7 +67,7 @@ func Play(ctx context.Context, config Config, h History) (_ Outcome, err error) 
 	defer cancel()
 	p := &player{judge: newJudge(), out: config.Out, variables: map[string]string{}, answers: map[string]bool{}}
 	p.isBadDay, p.backups, p.helps = h.IsBadDay, map[string]string{}, map[string]result{}
-	p.obeyed = map[string]int{}
+	p.obeyed, p.crowds, p.events.retired = map[string]int{}, map[string]*crowd{}, map[string]string{}
 	p.stepLimit = cmp.Or(config.CommandLimit, commandLimit)
 	if h.IsBadDay { // its later steps need the backups of the earlier ones
 		p.stepLimit = cmp.Or(config.CommandLimit, time.Minute)
@@ -77,6 +80,9 @@ func Play(ctx context.Context, config Config, h History) (_ Outcome, err error) 
 	for ; err == nil && p.Steps < len(h.Steps); p.Steps++ {
 		err = p.step(ctx, h.Steps[p.Steps])
 	}
+	for service := range p.crowds {
+		p.stopCrowd(service)
+	}
 	if err == nil {
 		err = p.comeToRest(ctx)
 	}
@@ -87,7 +93,9 @@ func Play(ctx context.Context, config Config, h History) (_ Outcome, err error) 
 		return p.Outcome, ctx.Err()
 	}
 	if err != nil {
-		for _, line := range []string{"status", "instance list", "volume list", "volume snapshot list", "audit list -n 150"} {
+		for _, line := range []string{
+			"status", "events", "instance list", "volume list", "volume snapshot list", "audit list -n 150",
+		} {
 			r := p.instar(ctx, p.sound(0), parseStep(line), commandLimit)
 			p.Logs += "--- instar " + line + "\n" + r.stdout + r.stderr
 		}
@@ -149,7 +157,10 @@ func (p *player) step(ctx context.Context, s Step) error {
 			return violated("daemon", "instard has ended:\n%s", n.Log(20))
 		}
 	}
-	return p.visitAll(ctx, c)
+	if err := p.visitAll(ctx, c); err != nil {
+		return err
+	}
+	return p.judgeEvents(ctx)
 }
 
 func (p *player) routine(ctx context.Context, name, argument string) error {
@@ -163,6 +174,11 @@ func (p *player) routine(ctx context.Context, name, argument string) error {
 		return p.damageCopy(ctx, argument)
 	case "type-hints":
 		return p.typeHints(ctx)
+	case "crowd":
+		p.startCrowd(ctx, argument)
+		return nil
+	case "count-requests":
+		return p.judgeCounts(ctx, argument)
 	case "await-copy":
 		return p.awaitCopy(ctx)
 	}

@@ -71,6 +71,9 @@ func (p *player) findUnrest(ctx context.Context) error {
 			}
 		}
 	}
+	if err := p.judgeEventsAtRest(ctx, &status); err != nil {
+		return err
+	}
 	if err := retry.Pause(ctx, quiet); err != nil {
 		return err
 	}
@@ -135,7 +138,7 @@ var symptoms = []core.ProblemCode{
 	core.ProblemCrashLoop, core.ProblemUnhealthy, core.ProblemInstanceUnreachable, core.ProblemCalleeDown,
 	core.ProblemRequestsFail, core.ProblemRolloutFailed, core.ProblemRolloutWaits, core.ProblemRouteFails,
 	core.ProblemTaskFailed, core.ProblemTaskMissed, core.ProblemVolumeSnapshot, core.ProblemDrift,
-	core.ProblemNotServing, core.ProblemWritesLost, core.ProblemCopyDiffered,
+	core.ProblemNotServing, core.ProblemWritesLost, core.ProblemCopyDiffered, core.ProblemNotDestroyed,
 }
 
 func isNamed(status *core.Status, service string) bool {

@@ -42,12 +42,14 @@ type world struct {
 	mounts []string
 	full   map[int]bool // by the index of a node: its disk is full
 	isSlow bool
+	sent   ledger
 }
 
 // start leaves a world that the caller must close, also after an error.
 func (w *world) start(ctx context.Context, config *Config, h History) (err error) {
 	w.tokens, w.faults = map[string]string{}, map[int]string{}
 	w.bin, w.full, w.isSlow = config.Bin, map[int]bool{}, h.IsSlow
+	w.sent.byService = map[string]tally{}
 	w.dir, err = node.TempDir()
 	if err == nil {
 		err = w.writeFiles(config.Witness, h)

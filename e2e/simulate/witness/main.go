@@ -70,6 +70,10 @@ func run(address string) error {
 	if address == "repair" {
 		return nil
 	}
+	process := fmt.Sprint(instance, " ", service, " ", os.Getenv("INSTAR_REVISION"), " ", os.Getpid())
+	if err := note("processes", process); err != nil {
+		return err
+	}
 	server := http.Server{Addr: address, ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(answer)}
 	return server.ListenAndServe()
 }
