@@ -62,7 +62,15 @@ func (t *target) scrubAnswer(ctx context.Context, text string) string {
 	if request, isMarked := ctx.Value(requestKey{}).(func() string); isMarked && scrubber.Replace(text) != text {
 		scrubber = scrubber.Except(request())
 	}
-	return t.nameInHints(scrubber.Replace(text))
+
+	// A hint may name a file of the driver. Its directory is no secret, also if a sensitive value such as the name of a
+	// bucket is "instar".
+	dir := t.stateDir() + "/"
+	parts := strings.Split(text, dir)
+	for i, part := range parts {
+		parts[i] = scrubber.Replace(part)
+	}
+	return t.nameInHints(strings.Join(parts, dir))
 }
 
 // scrubError is scrub for the error of a call.
