@@ -91,9 +91,11 @@ func TestI13NoHintOffersAFirstRevisionThatHasFailed(t *testing.T) {
 	t.Parallel()
 	c := harness.NewCluster(t)
 	const bake = `rollout { bake = %q }`
-	c.Must("apply", "-yes", "-detach", declareScript(t, "touch up", fmt.Sprintf(bake, "10m")))
+	up := filepath.Join(c.Dir, "up")
+	harness.FailOn(t, os.WriteFile(up, nil, 0o600))
+	c.Must("apply", "-yes", "-detach", declareScript(t, "ln -s "+up, fmt.Sprintf(bake, "10m")))
 	c.AwaitOutput("is watched", "events")
-	c.Must("exec", "web", "--", "/bin/rm", "up")
+	harness.FailOn(t, os.Remove(up))
 	c.AwaitOutput("has failed, but revision 1 has the traffic", "events")
 
 	c.Must("apply", "-yes", "-detach", declareScript(t, "echo 2", fmt.Sprintf(bake, "0s")))

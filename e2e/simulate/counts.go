@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/decide/measure"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
@@ -22,6 +23,10 @@ const crowdPause = 200 * time.Millisecond
 
 // tally is a number of requests, and how many of them have failed.
 type tally struct{ requests, failed float64 }
+
+func (t tally) String() string {
+	return fmt.Sprintf("%.0f requests with %.0f errors", t.requests, t.failed)
+}
 
 // ledger has all requests that the operator has sent.
 type ledger struct {
@@ -98,15 +103,37 @@ func (p *player) judgeCounts(ctx context.Context, service string) error {
 	p.stopCrowd(service)
 
 	sent, counted := p.sent.most(service), sumOf(history.Points)
-	p.say(parseStep("count-requests "+service), fmt.Sprintf("requests and errors: sent %.0f, counted %.0f", sent, counted))
+	p.say(parseStep("count-requests "+service), fmt.Sprintf("sent %s, counted %s", sent, counted))
 	if isTooMany(counted.requests, sent.requests) || isTooMany(counted.failed, sent.failed) {
-		return violated("counts", "%s: instar has counted %.0f requests and %.0f errors, but %.0f were sent, and %.0f failed",
-			service, counted.requests, counted.failed, sent.requests, sent.failed)
+		return violated("counts", "the load of %s has %s, but it has got %s", service, counted, sent)
 	}
 
 	isSteady := !p.judge.wasDisturbed && !p.hasUnfinished && sent.failed == before.failed
 	if isSteady && service != db {
 		return judgeRate(&history, began, (sent.requests-before.requests)/time.Since(began).Seconds())
+	}
+	return nil
+}
+
+// judgeEvidence checks that the rollouts of a service have together counted no more than it has got. These numbers are
+// exact, so db is left out: tasks call it, too.
+func (p *player) judgeEvidence(ctx context.Context) error {
+	for _, service := range []string{web, api, blog, worker} {
+		rollouts, err := p.api().Rollouts(ctx, client.List{Service: service, Limit: 1000})
+		if err != nil && !core.IsNotFound(err) {
+			return fmt.Errorf("list the rollouts of %s: %w", service, err)
+		}
+
+		var counted tally
+		for _, v := range rollouts.Items {
+			if e := v.Rollout.Evidence; e != nil {
+				counted.requests += float64(e.New.Requests)
+				counted.failed += float64(e.New.Errors)
+			}
+		}
+		if sent := p.sent.most(service); counted.requests > sent.requests || counted.failed > sent.failed {
+			return violated("counts", "the rollouts of %s have counted %s, but it has got %s", service, counted, sent)
+		}
 	}
 	return nil
 }

@@ -10,7 +10,9 @@ import (
 
 // judgePast checks that a cluster at rest can account for its history.
 func (p *player) judgePast(ctx context.Context) error {
-	for _, judge := range []func(context.Context) error{p.judgeReport, p.judgeClock, p.judgeLosses, p.judgeLastBackup} {
+	for _, judge := range []func(context.Context) error{
+		p.judgeEvidence, p.judgeReport, p.judgeClock, p.judgeLosses, p.judgeLastBackup,
+	} {
 		if err := judge(ctx); err != nil {
 			return err
 		}
