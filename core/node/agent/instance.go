@@ -210,7 +210,10 @@ func (w *worker) reportFetch(f *core.Fetch) {
 
 // observation returns the report of a status. It is written only if the store still has the instance then.
 func (w *worker) observation(status core.InstanceStatus) report.Observation {
-	size := 512
+	size := 512 + len(status.Undestroyed)
+	if status.SlowStart != nil {
+		size += len(jsonOf(status.SlowStart))
+	}
 	if status.Failure != nil {
 		size += len(jsonOf(status.Failure))
 	}
@@ -238,6 +241,7 @@ func repeatsStatus(stored *core.InstanceStatus, status core.InstanceStatus) bool
 		return false
 	}
 	status.Updated, status.Unhealthy = stored.Updated, cause.Keep(stored.Unhealthy, status.Unhealthy)
+	status.Undestroyed = cause.Keep(stored.Undestroyed, status.Undestroyed)
 	if stored.Failure != nil && status.Failure != nil {
 		failure := *status.Failure
 		failure.Message = cause.Keep(stored.Failure.Message, failure.Message)
