@@ -205,7 +205,7 @@ func (r *roster) watch(ctx context.Context, v *visit, interrupt func()) {
 	go func() {
 		for retry.Pause(ctx, probeEvery) == nil {
 			r.check(ctx, v)
-			go r.learn(ctx, v) // a stream may outlive all voters that it has begun with
+			go r.learn(ctx, v, learnEvery) // a stream may outlive all voters that it has begun with
 		}
 	}()
 
@@ -229,7 +229,7 @@ func (r *roster) exchange(ctx context.Context, req call, send sender) (*http.Res
 
 		resp, err := r.exchangeWith(ctx, v, req, send)
 		if err == nil {
-			r.learn(ctx, v)
+			r.learn(ctx, v, maxAgeAfter(req))
 			return resp, nil
 		}
 

@@ -145,11 +145,20 @@ func (r *roster) others(but *member) (others []*member) {
 	return others
 }
 
-// learn asks for the voters and the CAs, if that is due. After a failure the old ones stay.
-func (r *roster) learn(ctx context.Context, v *visit) {
+// maxAgeAfter returns how old the voters and the CAs may be after a request. A command that waits for a new CA polls
+// the cluster's status, and must not end with only the old one.
+func maxAgeAfter(req call) time.Duration {
+	if req.path == "/v1/cluster/status" {
+		return 0
+	}
+	return learnEvery
+}
+
+// learn asks for the voters and the CAs, if they are older than maxAge. After a failure the old ones stay.
+func (r *roster) learn(ctx context.Context, v *visit, maxAge time.Duration) {
 	r.mu.Lock()
 	canAsk := r.options.Members != nil && r.options.Token+r.options.Key != ""
-	isDue := canAsk && time.Since(r.learned) > learnEvery && v.isReady.Load()
+	isDue := canAsk && time.Since(r.learned) >= maxAge && v.isReady.Load()
 	if isDue {
 		r.learned = time.Now()
 	}

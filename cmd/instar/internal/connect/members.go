@@ -42,16 +42,17 @@ func optionsOf(name string) (client.Options, error) {
 	if login.CA != "" && !hasCAVariable() {
 		options.Members = &client.Members{
 			Voters: login.Voters, Others: login.Others, VotersOnly: login.VotersOnly,
-			Learned: func(who client.Whoami) { store.update(name, &who) },
+			Learned: func(who client.Whoami) { store.update(name, &login, &who) },
 		}
 	}
 	return options, nil
 }
 
 // update saves what a client has learned. It reads the context again, because the user may have logged in meanwhile.
-func (s Contexts) update(name string, who *client.Whoami) {
+func (s Contexts) update(name string, used *Login, who *client.Whoami) {
 	saved, err := s.Load(name)
-	if err != nil || !saved.Trusts(who.CA) || !s.isOwn(name) {
+	isSameCluster := saved.CA == used.CA || saved.Trusts(who.CA)
+	if err != nil || !isSameCluster || !s.isOwn(name) {
 		return
 	}
 
