@@ -37,6 +37,12 @@ func (a *Agent) publishNode(targets []core.Target) {
 		node.Loopback, node.Relay, node.Unreached = a.cfg.Relays.Loopback(), a.cfg.Relays.Address(), a.cfg.Relays.Unreached()
 		// After a restart of this process, the address of the running relay is not known yet.
 		node.Relay = cmp.Or(node.Relay, before.Relay)
+
+		// A reason can contain the current time, and would then be written again and again (I14).
+		node.Unreached = maps.Clone(node.Unreached)
+		for peer, reason := range node.Unreached {
+			node.Unreached[peer] = cause.Keep(before.Unreached[peer], reason)
+		}
 	}
 	write := func(tx *state.Tx) {
 		stored, _ := state.Nodes.Get(tx, node.Name)
