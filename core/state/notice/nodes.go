@@ -31,7 +31,7 @@ func (w *writer) describeNodeStatus() {
 		w.add(core.TopicNode, warning, about, "node %s is unreachable: its instances leave the routes%s",
 			now.Node, withReason(now.Reason))
 	case now.State == core.NodeDown:
-		w.add(core.TopicNode, critical, about, "node %s is down: its instances are replaced elsewhere%s",
+		w.add(core.TopicNode, critical, about, "node %s is down: instances that can move are replaced elsewhere%s",
 			now.Node, withReason(now.Reason))
 	default:
 		w.add(core.TopicNode, notable, about, "node %s is back%s", now.Node, withReason(now.Reason))

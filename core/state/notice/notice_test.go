@@ -163,7 +163,7 @@ func TestSentences(t *testing.T) {
 		},
 		{
 			core.KindNodeStatus, "n2", status(core.NodeUnreachable), status(core.NodeDown),
-			"node n2 is down: its instances are replaced elsewhere", core.SeverityCritical,
+			"node n2 is down: instances that can move are replaced elsewhere", core.SeverityCritical,
 		},
 		{core.KindNodeStatus, "n2", status(core.NodeDown), status(core.NodeReady), "node n2 is back", core.SeverityNotice},
 		{
