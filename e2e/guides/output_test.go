@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/scanner/scannertest"
 	golden "github.com/instarhq/instar/e2e/generated"
 	"github.com/instarhq/instar/e2e/harness"
@@ -21,6 +22,7 @@ import (
 
 const outputShop = `
 variable "banner" { default = "hello" }
+variable "bake"   { default = "0s" }
 variable "count"  { default = 3 }
 variable "memory" { default = "128MiB" }
 variable "path"   { default = "/" }
@@ -43,7 +45,7 @@ service "shop" {
     drain  = "1s"
   }
   rollout {
-    bake              = "0s"
+    bake              = var.bake
     progress_deadline = var.wait
   }
 }`
@@ -160,6 +162,7 @@ func TestOutput(t *testing.T) {
 	r.restore()
 	r.scale()
 	r.audit()
+	r.bake()
 
 	for page, text := range r.pages {
 		golden.File(t, goldenFile(page), text)
@@ -210,6 +213,18 @@ func (r *reader) release() {
 	r.typeHint(r.run(1, "apply -yes shop.hcl -var path=/missing -var wait=5s"), "more: ")
 	r.typeHint(r.run(0, "status"), "details: ")
 	r.run(0, "service retire shop -wait")
+}
+
+// bake keeps the line with which a release under traffic ends.
+func (r *reader) bake() {
+	r.run(0, "apply -yes -detach shop.hcl -var bake=10s")
+	r.Await("the bake", func() bool { return r.Rollout().Phase == core.RolloutBaking })
+	for range 3 {
+		harness.Fetch(r.T, "http://"+r.Listen)
+	}
+
+	line := fmt.Sprint("rollout watch shop/", r.Rollout().Number)
+	r.keep("apply", line, regexp.MustCompile(`.* answered .*\n`).FindString(r.run(0, line)))
 }
 
 func (r *reader) patch() {
