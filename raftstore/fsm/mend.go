@@ -111,7 +111,8 @@ func mend(ctx context.Context, a access, sources []Source) (result Mended, err e
 	}
 	if hasChanged {
 		r = newReplay(a)
-		if result.Left, err = r.run(); err != nil {
+		result.Left, err = r.run()
+		if err != nil {
 			return result, err
 		}
 	}
@@ -122,7 +123,8 @@ func mend(ctx context.Context, a access, sources []Source) (result Mended, err e
 		if _, err := correction.run(); err != nil {
 			return result, err
 		}
-		if result.Left, err = newReplay(a).run(); err != nil {
+		result.Left, err = newReplay(a).run()
+		if err != nil {
 			return result, err
 		}
 	}

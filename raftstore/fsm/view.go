@@ -122,7 +122,8 @@ func (v *view) record(seq uint64) (storedRecord, error) {
 			return record, nil
 		}
 		var err error
-		if b, err = v.block(seq); err != nil {
+		b, err = v.block(seq)
+		if err != nil {
 			return storedRecord{}, err
 		}
 	}
