@@ -186,7 +186,7 @@ func (w *world) readLoad(ctx context.Context, service string) (history core.Load
 
 	response, err := console.Do(request)
 	if err != nil && len(w.faults) > 0 {
-		return history, nil //nolint:nilerr // the fault may have struck the only node
+		return history, nil // the fault may have struck the only node
 	} else if err != nil {
 		return history, fmt.Errorf("read the load of %s: %w", service, err)
 	}

@@ -35,8 +35,11 @@ func (c *converter) noteProxies() {
 	for _, s := range c.services {
 		var entries []string
 		for _, v := range []struct{ name, value string }{
-			{"HTTP_PROXY", p.HTTPProxy}, {"HTTPS_PROXY", p.HTTPSProxy}, {"FTP_PROXY", p.FTPProxy},
-			{"ALL_PROXY", p.AllProxy}, {"NO_PROXY", p.NoProxy},
+			{"HTTP_PROXY", p.HTTPProxy},
+			{"HTTPS_PROXY", p.HTTPSProxy},
+			{"FTP_PROXY", p.FTPProxy},
+			{"ALL_PROXY", p.AllProxy},
+			{"NO_PROXY", p.NoProxy},
 		} {
 			lower := strings.ToLower(v.name)
 			_, hasUpper := s.env[v.name]
