@@ -230,6 +230,9 @@ func TestBrokenCommitIsTakenBack(t *testing.T) {
 	t.Parallel()
 	c, server := harness.NewCluster(t), gittest.New(t)
 	shop := newReadmeShop(t, c.Listen)
+
+	// A repository has no artifacts, so the users of the instances run the program where it is.
+	harness.FailOn(t, os.Chmod(filepath.Dir(shop.dir), 0o755))
 	push := func(status int, more string) {
 		text := strings.NewReplacer(
 			`artifact { source = "./shop" }`, more,

@@ -29,6 +29,7 @@ const keptFields = `Name NoScale NoPatch StartWithout Upload
 	Routes.Filters.Allow Routes.Filters.RateLimit Routes.Filters.HTTPSPort Routes.Filters.Redirects
 	Routes.Filters.BasicAuth Routes.Filters.StripPrefix Routes.Filters.RequestHeaders Routes.Filters.ResponseHeaders
 	Routes.Filters.Compress Routes.Filters.Pages Routes.Filters.ProxyProtocol
+	IgnoreErrors
 	Rollout.ProgressDeadline Rollout.Smoke Rollout.MaxErrorRate Rollout.MaxSurge Rollout.MaxUnavailable Rollout.Hold
 	Rollout.StartDeadline
 	Volumes.Name Volumes.Path Volumes.ReadOnly Volumes.Shared Volumes.From Volumes.Snapshot Volumes.KeepSnapshots
