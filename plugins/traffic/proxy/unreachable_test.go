@@ -60,14 +60,30 @@ func TestMachinesThatAreOff(t *testing.T) {
 	both(t, func(t *testing.T, r *rig, c *http.Client) {
 		r.apply(pool(1, deaf(t), deaf(t), backend(t, ok)))
 		for range 50 {
-			resp, err := c.Post(r.url("/"), "text/plain", io.MultiReader())
+			var resp *http.Response
+			answered := make(chan error, 1)
+			go func() {
+				var err error
+				resp, err = c.Post(r.url("/"), "text/plain", io.MultiReader())
+				answered <- err
+			}()
+			waittest.Until(t, "the answer", func() bool {
+				for _, e := range r.observe().Pools[0].Endpoints[:2] {
+					if e.State == sdk.EndpointDown && e.InFlight > 0 {
+						t.Fatalf("a second request tries %+v", e)
+					}
+				}
+				return len(answered) > 0
+			})
+
+			err := <-answered
 			if got := text(t, resp, err); got != "ok" {
 				t.Fatalf("%s %q", resp.Status, got)
 			}
 		}
 		for _, e := range r.observe().Pools[0].Endpoints[:2] {
-			if e.State != sdk.EndpointDown || e.Requests != 1 {
-				t.Errorf("observed %+v: want it down, tried by one request", e)
+			if e.State != sdk.EndpointDown || e.Requests != 0 {
+				t.Errorf("observed %+v: want it down, and its attempt not counted", e)
 			}
 		}
 	})
