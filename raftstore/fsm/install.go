@@ -77,7 +77,7 @@ func (m *Machine) WriteChecked(
 type Incoming struct {
 	path   string
 	file   *os.File
-	damage Damage // what Mend has left
+	damage *Damage // what Mend has left; a pointer keeps the type comparable
 }
 
 // NewIncoming creates a file in the directory of the machine's. Its name ends with suffix. It replaces a remaining file
@@ -95,7 +95,7 @@ func NewIncoming(path string) (*Incoming, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Incoming{path: path, file: file}, nil
+	return &Incoming{path: path, file: file, damage: &Damage{}}, nil
 }
 
 // Write appends to the file.
@@ -129,8 +129,8 @@ func (in *Incoming) Mend(ctx context.Context, sources ...Source) (Damage, error)
 	if err != nil {
 		return Damage{}, errors.Join(err, in.Remove())
 	}
-	in.damage = result.Left
-	return in.damage, nil
+	in.damage = &result.Left
+	return result.Left, nil
 }
 
 // AcceptDamage is Machine.AcceptDamage for the damage that Mend has left.
@@ -138,7 +138,7 @@ func (in *Incoming) AcceptDamage() error {
 	if !in.damage.IsUsable() || len(in.damage.Records) == 0 {
 		return in.damage.Err()
 	}
-	in.damage = Damage{Holes: in.damage.Lost()}
+	in.damage = &Damage{Holes: in.damage.Lost()}
 	return in.update(func(tx *bolt.Tx) error { return writeHoles(tx, in.damage.Holes) })
 }
 
@@ -296,7 +296,7 @@ func (m *Machine) Install(in *Incoming) error {
 	old := m.file                        // not nil, because Close needs flush
 	m.old.Go(func() { _ = old.close() }) // the file is not needed any more
 	if in.damage.Err() != nil {
-		now.file.damage.Store(&in.damage)
+		now.file.damage.Store(in.damage)
 	}
 	m.use(now)
 	m.epoch++
