@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/policy"
@@ -27,7 +28,7 @@ type Options struct {
 // maxErrors is the number of errors after which Evaluate stops.
 const maxErrors = 100
 
-// maxBlocks bounds the services, configs and variables of a set.
+// maxBlocks bounds the services, configs and variables of a set, with all that its modules and dynamic blocks make.
 const maxBlocks = 10000
 
 var rootSchema = &hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{
@@ -40,6 +41,8 @@ var rootSchema = &hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{
 	{Type: "address", LabelNames: []string{"name"}},
 	{Type: "policy", LabelNames: []string{"name"}},
 	{Type: "source", LabelNames: []string{"kind", "name"}},
+	{Type: "module", LabelNames: []string{"name"}},
+	{Type: "dynamic", LabelNames: []string{"type"}},
 	{Type: "test", LabelNames: []string{"name"}},
 }}
 
@@ -57,12 +60,12 @@ var elsewhere = map[string]string{
 
 // evaluation is the state of one Evaluate.
 type evaluation struct {
+	namespace
 	sources    *Sources
 	schemas    Schemas
-	scope      *scope
 	diags      hcl.Diagnostics
-	variables  map[string]*variable
-	locals     map[string]*hcl.Attribute
+	blocks     int                    // how many there are so far
+	modules    map[string][]source    // by folder
 	digests    map[string]core.Digest // of the configs, by name
 	calls      map[string][]string    // services whose address a config uses, by the config's name
 	values     map[string][]string    // the other placeholders of a config, by its name
@@ -75,16 +78,27 @@ type evaluation struct {
 	others     []string // of the blocks to ignore
 }
 
+// namespace has the variables and local values of the user's files, or of one call of a module.
+type namespace struct {
+	scope     *scope
+	variables map[string]*variable
+	locals    map[string]*hcl.Attribute
+}
+
+func newNamespace(s *scope) namespace {
+	return namespace{scope: s, variables: map[string]*variable{}, locals: map[string]*hcl.Attribute{}}
+}
+
 func newEvaluation(s *Sources, opts Options, kinds ...string) *evaluation {
 	return &evaluation{
-		sources: s, schemas: opts.Schemas, scope: newScope(s), kinds: kinds, others: opts.Beside,
-		variables: map[string]*variable{}, locals: map[string]*hcl.Attribute{}, digests: map[string]core.Digest{},
+		sources: s, schemas: opts.Schemas, namespace: newNamespace(newScope(s)), kinds: kinds, others: opts.Beside,
+		modules: map[string][]source{}, digests: map[string]core.Digest{},
 		calls: map[string][]string{}, values: map[string][]string{}, places: places{},
 	}
 }
 
 // Evaluate returns the set that the files declare with these variables, normalised, checked and sorted by name. The Set
-// is empty if there are errors.
+// is empty if there are errors. It reads the folders of modules, and adds their files to Files.
 func (s *Sources) Evaluate(opts Options) (core.Set, hcl.Diagnostics) {
 	e := newEvaluation(s, opts, "config", "secret", "service", "environment", "address")
 	e.run(opts)
@@ -98,14 +112,15 @@ func (e *evaluation) run(opts Options) {
 	blocks := e.collect()
 	if !e.diags.HasErrors() {
 		e.evaluate(opts, blocks)
+		explainOrigins(e.diags)
 		e.sortDiagnostics()
 	}
 }
 
-func (e *evaluation) evaluate(opts Options, blocks []*hcl.Block) {
+func (e *evaluation) evaluate(opts Options, blocks hclsyntax.Blocks) {
 	e.setVariables(opts)
 	e.resolveLocals()
-	for _, block := range blocks {
+	for _, block := range e.writeOut(blocks) {
 		if e.tooManyErrors() {
 			break
 		}
@@ -160,13 +175,10 @@ func placed(d *hcl.Diagnostic) int {
 	return 1
 }
 
-// collect returns the blocks to evaluate, configs first, because services refer to them. It parses the files again,
-// because evaluation changes the syntax trees.
-func (e *evaluation) collect() []*hcl.Block {
-	var configs, rest []*hcl.Block
-	count := 0
+// collect returns the blocks to evaluate. It parses the files again, because evaluation changes the syntax trees.
+func (e *evaluation) collect() (blocks hclsyntax.Blocks) {
 	for _, src := range e.sources.order {
-		if src.overlay != nil {
+		if src.overlay != nil || e.blocks > maxBlocks {
 			continue
 		}
 		file, diags := Parse(src.data, src.name)
@@ -175,32 +187,66 @@ func (e *evaluation) collect() []*hcl.Block {
 			continue // after a syntax error the rest of the file is unreliable
 		}
 		e.applyOverlays(file)
-		content, diags := file.Body.Content(rootSchema)
-		e.add(diags)
-		for _, block := range content.Blocks {
-			count++
-			if count > maxBlocks {
-				e.addError("Too many blocks", fmt.Sprintf("A set has at most %d blocks.", maxBlocks), block.DefRange)
-				return nil
-			}
-			switch {
-			case block.Type == "variable":
-				e.declare(block)
-			case block.Type == "locals":
-				e.collectLocals(block)
-			case !slices.Contains(e.kinds, block.Type):
-				if slices.Contains(e.others, block.Type) {
-					continue
-				}
-				e.addError("Not for this command", elsewhere[block.Type], block.DefRange)
-			case block.Type == "config":
-				configs = append(configs, block)
-			default:
-				rest = append(rest, block)
-			}
+		blocks = append(blocks, e.collectFile(file)...)
+	}
+	return blocks
+}
+
+// collectFile declares the variables and local values of a file, and returns its other blocks.
+func (e *evaluation) collectFile(file *hcl.File) (blocks hclsyntax.Blocks) {
+	content, diags := file.Body.Content(rootSchema)
+	e.add(diags)
+
+	native := map[hcl.Body]*hclsyntax.Block{}
+	if body, ok := file.Body.(*hclsyntax.Body); ok {
+		for _, block := range body.Blocks {
+			native[block.Body] = block
 		}
 	}
-	return append(configs, rest...)
+
+	for _, block := range content.Blocks {
+		if !e.countBlocks(1, block.DefRange) {
+			return nil
+		}
+		switch kind := kindOfBlock(block); {
+		case block.Type == "variable":
+			e.declare(block)
+		case block.Type == "locals":
+			e.collectLocals(block)
+		case slices.Contains(e.kinds, kind) || elsewhere[kind] == "": // writeOut reports an unknown kind
+			blocks = append(blocks, native[block.Body])
+		case !slices.Contains(e.others, kind):
+			e.addError("Not for this command", elsewhere[kind], block.DefRange)
+		}
+	}
+	return blocks
+}
+
+// kindOfBlock returns the type of the blocks that a top-level block makes. A module belongs where services do.
+func kindOfBlock(block *hcl.Block) string {
+	kind := block.Type
+	if kind == "dynamic" {
+		kind = block.Labels[0]
+	}
+	if kind == "module" {
+		return "service"
+	}
+	return kind
+}
+
+// writeOut returns the blocks as if their modules and dynamic blocks were written out. Configs come first, because
+// services refer to them.
+func (e *evaluation) writeOut(blocks hclsyntax.Blocks) hcl.Blocks {
+	before := len(e.diags)
+	whole := &hclsyntax.Body{Blocks: e.callModules(e.expand(blocks))}
+	content, diags := whole.Content(rootSchema)
+	e.add(diags)
+	if e.diags[before:].HasErrors() {
+		return nil // blocks are missing, so further errors would mislead
+	}
+
+	configs := content.Blocks.OfType("config")
+	return append(configs, slices.DeleteFunc(content.Blocks, func(b *hcl.Block) bool { return b.Type == "config" })...)
 }
 
 func (e *evaluation) declare(block *hcl.Block) {
@@ -265,8 +311,6 @@ func (e *evaluation) duplicate(what, name string, again, first hcl.Range) {
 func (e *evaluation) tooManyErrors() bool {
 	return len(e.diags) > maxErrors && e.diags.HasErrors()
 }
-
-func position(rng hcl.Range) string { return fmt.Sprintf("%s:%d", rng.Filename, rng.Start.Line) }
 
 // warn warns of declarations that are valid, but probably not what the user wants.
 func (e *evaluation) warn() {

@@ -32,6 +32,8 @@ type Sources struct {
 	files map[string]*hcl.File
 	// repository has the files; nil: they are on this machine.
 	repository Repository
+	// moduleDirs has the directories of the files of modules, by their names.
+	moduleDirs map[string]string
 }
 
 // source is a file. Relative paths in it are relative to dir, which is absolute.
@@ -80,12 +82,13 @@ func (s *Sources) Body() hcl.Body {
 
 // Dir gives the absolute directory in which relative paths of the named file start.
 func (s *Sources) Dir(filename string) string {
+	filename, _ = splitAlias(filename)
 	for _, src := range s.order {
 		if src.name == filename {
 			return src.dir
 		}
 	}
-	return "."
+	return cmp.Or(s.moduleDirs[filename], ".")
 }
 
 type loader struct {

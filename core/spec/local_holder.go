@@ -9,12 +9,17 @@ import (
 )
 
 // A local value may contain placeholders. A reference to it counts as the placeholders in the part that it selects, so
-// local.app.count is valid everywhere, also if local.app.env has a secret.
+// local.app.count is valid everywhere, also if local.app.env has a secret. The same holds for the inputs of modules, and
+// for iterators.
 
 // references returns the references of an expression, and the placeholders that it gets from local values.
 func (s *scope) references(expr hcl.Expression) (refs []hcl.Traversal) {
-	for _, ref := range expr.Variables() {
-		refs = append(append(refs, ref), s.heldBy(ref)...)
+	own := s.of(expr)
+	for _, ref := range own.traversals(expr) {
+		if !own.isIterator(ref) { // it may have the name of a placeholder
+			refs = append(refs, ref)
+		}
+		refs = append(refs, own.heldBy(ref)...)
 	}
 	return refs
 }
@@ -22,10 +27,18 @@ func (s *scope) references(expr hcl.Expression) (refs []hcl.Traversal) {
 // selectedBy returns the part of a local value with placeholders that a reference selects; false for other references.
 func (s *scope) selectedBy(ref hcl.Traversal) (cty.Value, bool) {
 	name, _ := attributeOf(ref)
-	if ref.RootName() != rootLocal || !s.holding[name] {
+	var v cty.Value
+	var diags hcl.Diagnostics
+	switch root := ref.RootName(); {
+	case s.isIterator(ref):
+		v, diags = ref[1:].TraverseRel(s.iterators[root])
+	case root == rootLocal && s.holding[name]:
+		v, diags = ref[2:].TraverseRel(s.locals[name])
+	case root == rootVar && s.holdingInputs[name]:
+		v, diags = ref[2:].TraverseRel(s.variables[name])
+	default:
 		return cty.NilVal, false
 	}
-	v, diags := ref[2:].TraverseRel(s.locals[name])
 	return v, !diags.HasErrors() // the evaluation reports them
 }
 

@@ -2,6 +2,7 @@ package spec
 
 import (
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 
@@ -18,20 +19,24 @@ type scope struct {
 	variables map[string]cty.Value
 	locals    map[string]cty.Value
 	functions map[string]map[string]function.Function // by directory
-	// holding has the local values that may contain placeholders.
-	holding map[string]bool
-	// unreported says that the search for them has exceeded a limit. The next eval reports it.
+	iterators map[string]cty.Value                    // of the dynamic blocks around the expression
+	byAlias   map[string]*scope                       // all scopes of modules and dynamic blocks
+	// holding has the local values that may contain placeholders, and holdingInputs such variables.
+	holding, holdingInputs map[string]bool
+	// unreported has the errors of the search for placeholders. The next eval reports them.
 	unreported hcl.Diagnostics
 }
 
 func newScope(sources *Sources) *scope {
 	return &scope{
-		sources:   sources,
-		meter:     sources.newMeter(),
-		variables: map[string]cty.Value{},
-		locals:    map[string]cty.Value{},
-		holding:   map[string]bool{},
-		functions: map[string]map[string]function.Function{},
+		sources:       sources,
+		meter:         sources.newMeter(),
+		variables:     map[string]cty.Value{},
+		locals:        map[string]cty.Value{},
+		byAlias:       map[string]*scope{},
+		holdingInputs: map[string]bool{},
+		holding:       map[string]bool{},
+		functions:     map[string]map[string]function.Function{},
 	}
 }
 
@@ -47,7 +52,10 @@ const (
 
 // eval evaluates an expression. It can do so only once, because it changes the syntax tree to measure the work.
 func (s *scope) eval(expr hcl.Expression, holders *placeholders) (cty.Value, hcl.Diagnostics) {
-	refs := expr.Variables()
+	if own := s.of(expr); own != s {
+		return own.eval(expr, holders)
+	}
+	refs := s.traversals(expr)
 	if diags := s.checkReferences(refs, holders); diags.HasErrors() {
 		return cty.DynamicVal, diags
 	}
@@ -59,6 +67,7 @@ func (s *scope) eval(expr hcl.Expression, holders *placeholders) (cty.Value, hcl
 	for name, v := range holders.values(refs) {
 		values[name] = v
 	}
+	maps.Copy(values, s.iterators)
 	ctx := &hcl.EvalContext{Variables: values, Functions: s.functionsOf(expr.Range().Filename)}
 	v, diags := expr.Value(ctx)
 	if diags.HasErrors() {
@@ -84,7 +93,12 @@ func (s *scope) functionsOf(filename string) map[string]function.Function {
 func (s *scope) checkReferences(refs []hcl.Traversal, holders *placeholders) hcl.Diagnostics {
 	var diags hcl.Diagnostics
 	for _, ref := range refs {
-		text := s.checkReference(ref, holders)
+		var text string
+		if s.isIterator(ref) {
+			text = checkIterator(ref)
+		} else {
+			text = s.checkReference(ref, holders)
+		}
 		if text == "" {
 			text = s.checkHeld(ref, holders)
 		}
@@ -127,6 +141,8 @@ func (s *scope) checkReference(ref hcl.Traversal, holders *placeholders) string 
 			return `"secret" is not a value by itself: write secret.NAME.`
 		}
 		return ""
+	case "module":
+		return "A module has no outputs. Name its services directly, as in service.NAME.address."
 	case rootService:
 		return checkServiceReference(ref, holders)
 	case rootPort, rootInstance:

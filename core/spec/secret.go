@@ -143,13 +143,14 @@ func (s *serviceDecoder) secretName(f *fields) string {
 	if !ok {
 		return ""
 	}
-	refs := attr.Expr.Variables()
+	own := s.scope.of(attr.Expr)
+	refs := slices.DeleteFunc(own.traversals(attr.Expr), own.isIterator)
 	whole, diags := hcl.AbsTraversalForExpr(attr.Expr)
-	if !diags.HasErrors() && s.scope.isOneHolder(whole) {
+	if !diags.HasErrors() && own.isOneHolder(whole) {
 		refs = s.scope.references(attr.Expr)
 	}
 	names := namesIn(refs, rootSecret)
-	if len(names) != 1 {
+	if len(names) != 1 || own.unreported != nil {
 		return f.text("secret", "")
 	}
 	f.places.put(attr.Expr.Range(), below(f.path, "secret")...)

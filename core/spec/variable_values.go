@@ -33,6 +33,11 @@ func (e *evaluation) setVariables(opts Options) {
 		e.fileValues(path, values)
 	}
 	e.optionValues(opts.Variables, values)
+	e.assignVariables(values)
+}
+
+// assignVariables converts and validates the values, and takes the defaults of the other variables.
+func (e *evaluation) assignVariables(values map[string]*given) {
 	for _, name := range keysOf(e.variables) {
 		v := e.variables[name]
 		e.scope.variables[name] = e.variableValue(v, values[name])
