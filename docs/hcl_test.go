@@ -123,6 +123,9 @@ var fenced = regexp.MustCompile("(?s)\n *```hcl\n(.*?\n) *```")
 func TestEveryBlockOfHCLIsValid(t *testing.T) {
 	drivers, found := bundled(t), 0
 	for _, page := range append(listPages(t), "../README.md") {
+		if page == "services/modules.md" {
+			continue // its blocks belong together, and TestGuideToModules in core/spec evaluates them so
+		}
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)
