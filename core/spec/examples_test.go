@@ -43,6 +43,7 @@ func TestExamples(t *testing.T) {
 		"../../examples/django":      nil,
 		"../../examples/patching":    nil,
 		"../../examples/environment": nil,
+		"../../examples/volume":      nil,
 	} {
 		sources, diags := spec.Load([]string{example})
 		if diags.HasErrors() {
