@@ -17,26 +17,55 @@ jobs:
     # The tests need Debian, and root with network namespaces, mounts and a Docker of their own.
     container:
       image: golang:1.26-bookworm
-      options: --privileged --init --volume /tmp --volume /var/tmp
+      options: --privileged --init --cgroupns private --volume /tmp --volume /var/tmp
+      volumes: &unused-sdks
+        - /usr/local/lib/android:/unused/android
+        - /usr/local/.ghcup:/unused/haskell
+        - /usr/share/dotnet:/unused/dotnet
     steps:
+      # A runner promises 14 GB. Caches and packages take 9, and the race detector compiles everything again.
+      - &free-disk
+        name: Delete the runner's unused SDKs
+        if: runner.environment == 'github-hosted'
+        run: find /unused -mindepth 2 -delete && df -h .
+      # In cgroup v2, a group with processes cannot give controllers to its children, and Docker needs them.
+      - name: Empty the root cgroup of the container
+        shell: bash
+        run: |
+          cd /sys/fs/cgroup
+          mkdir job
+          mapfile -t pids <cgroup.procs
+          for pid in "${pids[@]}"; do echo "$pid" >job/cgroup.procs || test ! -d "/proc/$pid"; done
+          read -ra controllers <cgroup.controllers
+          echo "${controllers[@]/#/+}" >cgroup.subtree_control
       - &checkout
-        uses: actions/checkout@v4
+        uses: actions/checkout@v5
         with:
           fetch-depth: 0 # the tests build the last release
           persist-credentials: false
       - &prepare
+        id: prepare
         run: |
+          echo "go=$(go env GOVERSION)" >>"$GITHUB_OUTPUT"
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
-          apt-get update && apt-get install --yes bzip2 rsync
+          apt-get update && apt-get install --yes bzip2 rsync zstd
       - &node
-        uses: actions/setup-node@v4
+        uses: actions/setup-node@v6
         with:
           node-version: 22
       - &micromamba
-        uses: mamba-org/setup-micromamba@v2
+        uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
+      # Only this job has a cache, so that a release is built from its sources alone.
+      - uses: actions/cache@v5
+        with:
+          path: |
+            /go/pkg/mod
+            ~/.cache/go-build
+            ~/.cache/instar/tools
+          key: test-${{ steps.prepare.outputs.go }}-${{ hashFiles('**/go.sum', '.ci/tool', '.ci/*/package-lock.json') }}
       - run: .ci/run
 
   publish:
@@ -44,10 +73,13 @@ jobs:
     needs: test
     runs-on: ubuntu-24.04
     timeout-minutes: 180
-    container: golang:1.26-bookworm
+    container:
+      image: golang:1.26-bookworm
+      volumes: *unused-sdks
     environment: release
     concurrency: publish
     steps:
+      - *free-disk
       - *checkout
       - *prepare
       - *node

@@ -23,7 +23,7 @@ jobs:
     if: github.event.pull_request.head.repo.full_name == github.repository
     runs-on: self-hosted
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
       # Exit code 2 with a plan means that it has changes. Without a plan, the command was mistyped or has crashed.
       - run: instar plan services -var-file clusters/prod.hcl -o markdown > plan.md || { test $? = 2 && test -s plan.md; }
       - if: ${{ !cancelled() }}
@@ -36,5 +36,5 @@ jobs:
     if: github.event_name == 'push'
     runs-on: self-hosted
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
       - run: instar apply services -var-file clusters/prod.hcl -yes -reason "$(git log -1 --format='%s (commit %H)')"
