@@ -34,6 +34,7 @@ type run struct {
 	passed          int
 	failed          []string
 	leftOut         map[string][]string // tests by reason
+	inapplicable    int                 // checks of the conformance suites that do not apply to their driver
 }
 
 func newRun(out io.Writer) *run {
@@ -85,11 +86,7 @@ func (r *run) end(n name, e event) {
 	case e.Action == "fail":
 		r.fail(n, e.Elapsed)
 	case e.Action == "skip" && n.test != "":
-		reason := reasonOf(r.output[n])
-		if strings.HasPrefix(reason, "not run: ") { // from a conformance suite, which has some forty such reasons
-			reason = "the check does not apply to the driver"
-		}
-		r.leftOut[reason] = append(r.leftOut[reason], n.test)
+		r.skip(n)
 	case e.Action == "pass" && n.test != "":
 		r.passed++
 		if e.Elapsed >= silence.Seconds() && !strings.Contains(n.test, "/") {
@@ -98,6 +95,20 @@ func (r *run) end(n name, e event) {
 	case e.Action == "pass":
 		r.say("ok   %s (%.0f s)", n, e.Elapsed)
 	}
+}
+
+// inapplicableCheck matches the reasons with which the conformance suites skip a check. They have some forty.
+var inapplicableCheck = regexp.MustCompile(`^(not run: |the driver does not declare capability )`)
+
+// skip notes a test that was left out. Checks that do not apply are only counted, because no reader can act on them.
+func (r *run) skip(n name) {
+	reason := reasonOf(r.output[n])
+	if inapplicableCheck.MatchString(reason) {
+		r.inapplicable++
+		return
+	}
+
+	r.leftOut[reason] = append(r.leftOut[reason], n.test)
 }
 
 // fail prints the output of a failed test. A package that has crashed or timed out has the cause in the output of a
@@ -116,9 +127,9 @@ func (r *run) fail(n name, seconds float64) {
 	}
 }
 
-var logged = regexp.MustCompile(`^\s+\S+\.go:\d+: (.*)`)
+var logged = regexp.MustCompile(`^\s+\S+\.go:\d+: +(\S.*)`)
 
-// reasonOf returns the message of t.Skip: the last one that the test has logged.
+// reasonOf returns the message of t.Skip: the last one that the test has logged, and that is not empty.
 func reasonOf(output []string) string {
 	for _, line := range slices.Backward(output) {
 		if m := logged.FindStringSubmatch(line); m != nil {
@@ -146,6 +157,9 @@ func few(names []string) string {
 // finish prints the last lines, and returns the exit status. A run without a passed test fails, because a wrong pattern
 // would otherwise pass for ever.
 func (r *run) finish() int {
+	if r.inapplicable > 0 {
+		r.say("left out, as expected (all drivers share one suite, and these checks do not apply): %d", r.inapplicable)
+	}
 	for _, reason := range slices.Sorted(maps.Keys(r.leftOut)) {
 		r.say("left out (%s): %s", reason, few(r.leftOut[reason]))
 	}

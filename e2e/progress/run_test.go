@@ -39,10 +39,15 @@ func TestRun(t *testing.T) {
 				passes,
 				output("TestB/x", "    suite.go:7: not run: it has no logs\n"),
 				{Action: "skip", Package: pkg, Test: "TestB/x"},
-				output("TestB/y", "    suite.go:7: not run: it has no ports\n"),
+				output("TestB/y", "    suite.go:7: the driver does not declare capability \"tcp\"\n"),
 				{Action: "skip", Package: pkg, Test: "TestB/y"},
 			},
-			want: "left out (the check does not apply to the driver): TestB/x, TestB/y\n1 passed, 0 failed\n",
+			want: "left out, as expected (all drivers share one suite, and these checks do not apply): 2\n" +
+				"1 passed, 0 failed\n",
+		},
+		"an empty message is no reason": {
+			events: []event{passes, output("TestB", "    b_test.go:7: \n"), {Action: "skip", Package: pkg, Test: "TestB"}},
+			want:   "left out (no reason given): TestB\n1 passed, 0 failed\n",
 		},
 		"nothing ran": {want: "0 passed, 0 failed\n", status: 1},
 	} {
