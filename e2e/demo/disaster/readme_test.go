@@ -45,9 +45,10 @@ func TestREADMEShowsWhatIsRun(t *testing.T) {
 		t.Error("the demo's compose.instar.hcl does not begin with that of the README")
 	}
 
+	page := readFile(t, root+"docs/start/demos.md")
 	for _, e := range append([]event{{name: ensembleEvent}}, events...) {
-		if !strings.Contains(readme, "\n| "+e.name+" ") {
-			t.Errorf("the README's table lacks the event %q", e.name)
+		if !strings.Contains(page, "\n| "+e.name+" ") {
+			t.Errorf("the table in demos.md lacks the event %q", e.name)
 		}
 	}
 }
