@@ -74,6 +74,14 @@ var breakages = []struct {
 	},
 }
 
+// asIncident has what the console shows of the breakages with effects, most of which it folds away.
+var asIncident = map[string][]string{
+	"dead callee":    {"service back is down", "front calls back, which is down", "the logs of back"},
+	"stale copy":     {"node n2 is", "remove n2"},
+	"node with data": {"node n2 is", "db can start from a copy"},
+	"node":           {"node n3 is down", "remove n3"},
+}
+
 func TestBreakages(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -87,9 +95,15 @@ func TestBreakages(t *testing.T) {
 			p := b.open(t, c.consoleBehind(t, func(w http.ResponseWriter, r *http.Request, node http.Handler) {
 				node.ServeHTTP(w, r)
 			}))
-			c.seeProblem(p, append(strings.Split(breakage.cause, " … "), breakage.step)...)
+			texts := append(strings.Split(breakage.cause, " … "), breakage.step)
+			c.awaitScreen(t, []string{"status"}, texts...)
+			p.visit("")
+			if shown, isFolded := asIncident[breakage.name]; isFolded {
+				texts = shown
+			}
+			p.seeFirst(texts...)
 			p.saveToGallery()
-			p.visit(p.eval(`document.querySelector('.concerns a')?.hash.slice(2) ?? ''`))
+			p.visit(p.eval(`document.querySelector('.concerns a.button')?.hash.slice(2) ?? ''`))
 			p.checkLayouts()
 		})
 	}

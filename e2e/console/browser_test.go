@@ -147,10 +147,12 @@ func (p *tab) see(texts ...string) {
 	}
 }
 
-// firstScreen is the text of the paragraphs that are completely in the window without scrolling.
+// firstScreen is the text of the paragraphs that are completely in the window without scrolling. A link that
+// stands for a command counts as that command, too.
 const firstScreen = `[...document.querySelectorAll('main :is(p, pre)')]
 	.filter((element) => element.checkVisibility() && element.getBoundingClientRect().bottom + scrollY <= innerHeight)
-	.map((element) => element.innerText).join(' ').replace(/\s+/g, ' ')`
+	.flatMap((element) => [element.innerText, ...[...element.querySelectorAll('.command')].map(({ title }) => title)])
+	.join(' ').replace(/\s+/g, ' ')`
 
 // seeFirst waits until the first screen has all texts at the same time, on a phone and on a desktop.
 func (p *tab) seeFirst(texts ...string) {

@@ -98,9 +98,11 @@ func TestRecoveryOfADeadNode(t *testing.T) {
 	const cause = "node n2 is down; db and files have no healthy instance"
 	c.seeProblem(p, cause)
 	c.wantOneEntry(t, cause)
-	p.await(`document.querySelector('.concerns > li').innerText.match(/Recover db.*Recover files.*no further voter/s)`)
+	p.await(`document.querySelector('.concerns > li').innerText.match(/Recover db.*Recover files.*from this$/s)`)
+	p.seeNo("no further voter")
 	p.checkLayouts()
-	p.click("n2")
+	p.click("Select n2")
+	p.click("Open n2")
 	p.see("Remove n2", "files/data unavailable")
 	p.checkLayouts()
 

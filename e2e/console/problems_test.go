@@ -126,7 +126,7 @@ func TestProblems(t *testing.T) {
 	awaitChat("resolved: service w is down")
 	c.expectExit(t, 0, "resolved: service w is down", "events")
 	p.visit("events")
-	p.see("resolved: service w is down", "instar logs w")
+	p.see("resolved: service w is down", "the logs of w")
 	p.checkLayouts()
 }
 

@@ -73,8 +73,6 @@ func TestScreenshots(t *testing.T) {
 	if *images != "" {
 		p.see("25% to r3", "measuring")
 	}
-	p.visit("")
-	p.screenshot("overview", "light")
 
 	p.visit("time")
 	p.click("before-the-sale")

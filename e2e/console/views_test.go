@@ -67,6 +67,8 @@ func TestConsole(t *testing.T) {
 	t.Run("forged record", s.testForgedRecord)
 	t.Run("reverse proxy", s.testReverseProxy)
 	t.Run("time zones", s.testTimeZones)
+	t.Run("large map", s.testLargeMap)
+	t.Run("warm instances", s.testWarmInstances)
 }
 
 func TestOperations(t *testing.T) {

@@ -285,7 +285,7 @@ func (r *Relay) Reach(ctx context.Context, view *state.View, e core.Endpoint) (a
 		}
 		if known && (unreached != "" || state.WhyUnavailable(view, remote.Node, core.NodeUnreachable) != "") {
 			return local.address,
-				fmt.Errorf("instance %s of node %s cannot be reached through its relay at %s; see instar status",
+				fmt.Errorf("instance %s of node %s cannot be reached through its relay at %s",
 					remote.Instance, remote.Node, orUnknown(node.Relay))
 		}
 		if known {

@@ -27,8 +27,9 @@ type Facts struct {
 // loss is the loss of one node.
 type loss struct {
 	*Facts
-	node       string
-	endsQuorum bool
+	node        string
+	endsQuorum  bool
+	hasHappened bool // the node is unreachable already
 }
 
 // survives reports whether a node would still answer.
@@ -43,7 +44,9 @@ func Check(f *Facts) (out []core.Risk) {
 	v, status := f.View, f.Status
 	for _, m := range status.Members {
 		node := m.Member.Name
-		l := &loss{Facts: f, node: node, endsQuorum: m.Reachable && m.Voter && status.Tolerates <= 0}
+		l := &loss{
+			Facts: f, node: node, endsQuorum: m.Reachable && m.Voter && status.Tolerates <= 0, hasHappened: !m.Reachable,
+		}
 		found := slices.Concat(l.ofQuorum(&m), ofTraffic(v, status, node), l.ofServices(), l.ofTargets(),
 			l.ofEnsembles(), ofArtifacts(v, status, node))
 		switch {
@@ -194,6 +197,16 @@ func (l *loss) ofVolumes(svc *core.Service) []core.Risk {
 }
 
 func (l *loss) ofCopies(service string, g *state.Replicated) []core.Risk {
+	// Copies fall behind once their source is gone, but the service can still start from one, as the status says.
+	canStart := slices.ContainsFunc(l.Copies, func(c core.VolumeReplicaView) bool {
+		isWhole := c.Service == g.Service && c.State != core.ReplicaEmpty
+		return isWhole && l.survives(c.Node) && planning.SuitsCopy(l.View, g, c.Node)
+	})
+	if l.hasHappened && canStart && l.Status.Leader != "" {
+		return finding(core.SeverityCritical, "if you have made sure that it is off: instar volume failover "+g.Service,
+			"service %s can start from a copy of its volumes", service)
+	}
+
 	var ages []time.Duration
 	for _, c := range l.Copies {
 		if c.Service == g.Service && c.State == core.ReplicaCurrent && c.Age > 0 && l.survives(c.Node) &&

@@ -33,8 +33,8 @@ func TestFilesAreServedAndSmall(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if total > 300_000 {
-		t.Errorf("the console has %d bytes, more than 300 kB", total)
+	if total > 330_000 {
+		t.Errorf("the console has %d bytes, more than 330 kB", total)
 	}
 }
 

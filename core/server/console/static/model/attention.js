@@ -1,6 +1,7 @@
 /** @file Joins the problems of the status with the views that help. */
 
 import { failureSentence, needsPerson, rolloutID, waitingSentence } from './rollout.js';
+import { serviceState } from './states.js';
 
 const ORDER = ['critical', 'decision', 'warning', 'notice'];
 
@@ -49,10 +50,14 @@ function groupByCause(risks) {
 export const causesFirst = (risks) => groupByCause(risks).flatMap((cause) => [cause, ...cause.effects]);
 
 /**
- * Returns one entry for each incident, the most urgent first. It and its `effects` have the `href` of their views.
+ * Returns one entry for each incident, the most urgent first. It and its `effects` have the `href` of their views, and
+ * `isMissed` if customers cannot use their service.
  * @param {object} status The answer of /v1/status.
  */
 export function findConcerns({ risks = [], services }) {
-  const concerns = risks.map((risk) => concernOf(risk, services));
+  // The other members of an ensemble serve in the place of one that is down.
+  const down = new Set(services.filter((view) => serviceState(view) === 'down' && !view.membership).map(({ service }) => service.name));
+  const isMissed = ({ service, code }) => down.has(service) || code === 'callee_down';
+  const concerns = risks.map((risk) => ({ ...concernOf(risk, services), isMissed: isMissed(risk) }));
   return groupByCause(concerns.sort((a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity)));
 }

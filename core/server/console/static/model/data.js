@@ -13,8 +13,8 @@ const lacksCopies = ({ copies = [], replication }) =>
  * @type {[string, import('../ui/parts.js').Tone, (view: object, areBackupsLate: boolean) => unknown][]}
  */
 const PROTECTIONS = [
-  ['unprotected', 'bad', (view) => !view.last_backup && !hasCurrentCopy(view)],
   ['unavailable', 'bad', (view) => view.trouble],
+  ['unprotected', 'bad', (view) => !view.last_backup && !hasCurrentCopy(view)],
   ['drill failed', 'bad', (view) => view.last_drill?.outcome === 'failed'],
   ['writes lost', 'warn', (view) => view.volume.lost],
   ['no backup', 'warn', (view) => !view.last_backup],

@@ -62,3 +62,14 @@ export function hasNeverServed(rollouts, revision) {
   const tried = rollouts.filter(({ to }) => to === revision);
   return tried.length > 0 && !tried.some((rollout) => rollout.switched_at) && !rollouts.some(({ from }) => from === revision);
 }
+
+/**
+ * Returns the revision that the active one has replaced when it was released; 0: none. After a rollback, that is not the
+ * revision that was just taken back.
+ * @param {object[]} rollouts Of one service.
+ * @param {number} active
+ */
+export function formerRevision(rollouts, active) {
+  const releases = rollouts.filter((rollout) => rollout.to === active && rollout.from < active && rollout.switched_at);
+  return releases.sort((a, b) => b.number - a.number)[0]?.from ?? 0;
+}

@@ -17,6 +17,7 @@ const paths = {
   reports: 'M3.5 2h6l3 3v9h-9zM6 8h4M6 11h4',
   nodes: 'M2 2.5h12v4.5H2zM2 9h12v4.5H2zM4.5 4.75h.1M4.5 11.25h.1',
   volumes: 'M2 9l2-6h8l2 6v4H2zM2 9h12M11.5 11h.1',
+  copy: 'M5.5 5.5h8v8h-8zM2.5 10.5v-8h8',
   snapshots: 'M2 3h12v3H2zM3 6v7h10V6M6.5 9h3',
   drivers: 'M6 2v3M10 2v3M4 5h8v2a4 4 0 0 1-8 0zM8 11v3',
   environments: 'M8 2l6 3-6 3-6-3zM2 8l6 3 6-3M2 11l6 3 6-3',

@@ -5,7 +5,8 @@ import { bytes, NONE, number } from '../lib/format.js';
 import { canRead } from '../lib/session.js';
 import { newestFirst } from '../lib/time.js';
 import { isGood, isPaused, isRollingOut, rolloutID } from '../model/rollout.js';
-import { ago, badge, code, link } from './parts.js';
+import { instanceState, serviceState } from '../model/states.js';
+import { ago, badge, code, link, muted } from './parts.js';
 import { revision, transition } from './revisions.js';
 import { table } from './table.js';
 
@@ -21,33 +22,6 @@ export const instanceLink = (id) => link(`#/instances/${id}`, code(id));
  */
 export const rolloutLink = (rollout, label = rolloutID(rollout)) => link(`#/rollouts/${rolloutID(rollout)}`, label);
 export const recordLink = (seq) => link(`#/audit/${seq}`, `#${seq}`);
-
-/** Returns the state of a ServiceView in one word. */
-export function serviceState({ service, healthy, membership }) {
-  if (service.deleting) return 'deleting';
-  if (service.count === 0) return 'idle';
-  if (!service.active) return 'not serving';
-  if (healthy === 0) return 'down';
-  return healthy < service.count || membership?.ready === false ? 'degraded' : 'healthy';
-}
-
-/** Returns the state of an InstanceView in one word. */
-export function instanceState({ instance, status }) {
-  if (instance.run) return 'task';
-  if (['failed', 'lost', 'gone'].includes(status?.phase)) return status.phase;
-  if (instance.desired !== 'run') return instance.desired === 'drain' ? 'draining' : 'stopping';
-  if (status?.healthy) return 'healthy';
-  return status?.verified ? 'unhealthy' : 'starting';
-}
-
-/** Returns the state of a NodeView in a word or two. */
-export function nodeState({ member, node, status }) {
-  if (member && member.state !== 'active') return member.state;
-  if (status?.planned) return 'shut down';
-  const state = status?.state ?? 'ready';
-  if (state === 'ready' && node?.shutdown) return 'shutting down';
-  return state === 'ready' && member?.drain ? 'draining' : state;
-}
 
 export function rolloutBadge(rollout) {
   if (isGood(rollout)) return badge('succeeded');
@@ -72,7 +46,7 @@ export function instanceTable(rows, loads) {
     none: 'No instances.',
     columns: [
       ['Instance', ({ instance }) => instanceLink(instance.id)],
-      ['State', (view) => badge(instanceState(view))],
+      ['State', (view) => [badge(instanceState(view)), instanceState(view) === 'warm' && muted(' for a rollback')]],
       ['Service', ({ instance }) => serviceLink(instance.service)],
       ['Revision', ({ instance }) => revision(instance.revision)],
       ['Node', ({ instance }) => nodeLink(instance.node)],

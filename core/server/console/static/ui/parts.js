@@ -3,6 +3,7 @@
 import { h } from '../lib/dom.js';
 import { dateTime, duration, NONE, words } from '../lib/format.js';
 import { now } from '../lib/time.js';
+import { splitCommands } from '../model/commands.js';
 import { icon } from './icons.js';
 
 /** @typedef {'good' | 'info' | 'warn' | 'bad'} Tone */
@@ -63,8 +64,17 @@ export function callout(tone, message, ...details) {
   return h('div.callout', { class: tone, role: tone === 'bad' ? 'alert' : 'status' }, icon(tone), h('div', h('p', h('strong', message)), details));
 }
 
+/**
+ * A hint of the API. A command becomes a link if the console can show or do the same.
+ * @param {string} hint
+ */
+export const withCommands = (hint) => splitCommands(hint).map(({ text, isCode, label, href }) => {
+  if (href) return h('a.command', { href, title: text }, label);
+  return isCode ? code(text) : text;
+});
+
 /** An error with its remedy; nothing without an error. */
-export const problem = (error) => error && callout('bad', error.message, error.hint && h('p', error.hint));
+export const problem = (error) => error && callout('bad', error.message, error.hint && h('p', withCommands(error.hint)));
 
 /** Large numbers, each as [label, value, note]. */
 export function figures(...all) {

@@ -3,7 +3,7 @@
 import { get } from '../lib/api.js';
 import { h } from '../lib/dom.js';
 import { now, SECOND } from '../lib/time.js';
-import { ago, callout, code, toneOf } from './parts.js';
+import { ago, callout, toneOf, withCommands } from './parts.js';
 
 /** Reads the problems whose codes begin with one of some texts. */
 export async function loadRisks(...beginnings) {
@@ -12,9 +12,6 @@ export async function loadRisks(...beginnings) {
 
 /** The first line often has the error, and the last ones a stack trace. */
 const shorten = (lines, most) => (lines.length > most + 1 ? [lines[0], '…', ...lines.slice(1 - most)] : lines);
-
-/** A hint has its commands between backticks. */
-export const withCommands = (text) => text.split('`').map((part, i) => (i % 2 ? code(part) : part));
 
 /** Everything but the message of a Risk, with at most maxLines of the program's output. */
 export function riskDetails({ cause, since, next, next_at: nextAt, hint }, maxLines = Infinity) {

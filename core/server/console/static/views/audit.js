@@ -49,7 +49,12 @@ export function auditView(page) {
     }),
     problem(saving.error),
     h('div.card.padded', { role: 'search' }, searchForm(page)),
-    card('Records', recordTable(items, next), [page.query.before && pageLink('Newest'), next && pageLink('Older', next)]),
+    card('Records', recordTable(items, next), [
+      !page.query.all && !page.query.principal && muted('Without what instar did by itself.'),
+      next && muted(`This page ends at record ${next}.`),
+      page.query.before && pageLink('Newest'),
+      next && pageLink('Older', next),
+    ]),
   ];
   return { title: 'Audit log', kinds: page.query.before ? [] : undefined, load, render };
 }

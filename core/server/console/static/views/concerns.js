@@ -1,35 +1,64 @@
-/** @file Problems with their effects below them, each with the button for its next step. */
+/** @file Incidents: each has its cause, the services that customers miss, and the buttons for the next step. */
 
 import { h } from '../lib/dom.js';
+import { count } from '../lib/format.js';
 import { icon } from '../ui/icons.js';
-import { link, spoken, toneOf } from '../ui/parts.js';
+import { spoken, toneOf } from '../ui/parts.js';
 import { riskDetails } from '../ui/problems.js';
 import { remedyButton } from './service/recovery.js';
 
-/** The overview shows this many effects of a node. Its own page has all. */
-const FIRST_EFFECTS = 6;
+/** An incident shows this many services. The others are folded away with what else follows from it. */
+const FIRST_SERVICES = 6;
 
-function effectList({ effects, href, service }) {
-  const shown = service || href === location.hash ? effects : effects.slice(0, FIRST_EFFECTS);
-  return h('ul.effects', { 'aria-label': 'Its effects' },
-    shown.map((effect) => item({ ...effect, since: undefined })), // the cause says when it began
-    shown.length < effects.length && h('li.concern', link(href, `Show all ${effects.length} effects`)));
+/** The end of an effect's message, which the card has said already. */
+const REPEATED_CAUSE = /(: node \S+|, which) is (down|unreachable) since .*/;
+
+/**
+ * Returns one effect for each service that customers miss, or that waits for a decision.
+ * @param {object} incident
+ */
+function urgentEffects({ effects, service }) {
+  const ofOthers = Map.groupBy(effects.filter((effect) => effect.service !== service), (effect) => effect.service);
+  return [...ofOthers.values()].map((all) => all.find(remedyButton) ?? all.find(({ isMissed }) => isMissed)).filter(Boolean);
 }
 
-function item(concern) {
-  const { message, href, effects = [] } = concern;
+/** @param {object} incident */
+function effectList(incident) {
+  const urgent = urgentEffects(incident);
+  const shown = urgent.slice(0, FIRST_SERVICES);
+  const folded = incident.effects.filter((effect) => !shown.includes(effect));
+  const missed = urgent.filter(({ isMissed }) => isMissed).map(({ service }) => service);
+  const line = (effect, details) => h('li', { key: effect.message }, row(effect, details));
+
+  return h('div.effects',
+    missed.length > 0 && h('h3', incident.isMissed ? 'Customers also miss ' : 'Customers miss ',
+      missed.length > FIRST_SERVICES ? count(missed.length, 'service') : missed.join(', ')),
+    shown.length > 0 && h('ul', shown.map((effect) => line({ ...effect, message: effect.message.replace(REPEATED_CAUSE, '') }))),
+    folded.length > 0 && h('details', { open: incident.href === location.hash },
+      h('summary', `${count(folded.length, 'more problem follows', 'more problems follow')} from this`),
+      // The cause says when it began.
+      h('ul', folded.map((effect) => line(effect, riskDetails({ ...effect, since: undefined }, 3))))));
+}
+
+/**
+ * @param {object} concern
+ * @param {import('../lib/dom.js').Content} details
+ */
+function row(concern, details) {
+  const { message, href } = concern;
   const severity = concern.worst ?? concern.severity;
   const tone = toneOf(severity);
   const isDecision = severity === 'decision';
   const open = href && href !== location.hash &&
     h('a.button', { href, class: isDecision && 'primary' }, isDecision ? 'Review' : 'Open', spoken(`: ${message}`));
-  return h('li', { key: message },
-    h('div.concern',
-      h('span.symbol', { class: tone }, icon(tone ?? 'info'), spoken(severity)),
-      h('div', h('p', h('strong', message)), riskDetails(concern, 3)),
-      remedyButton(concern), open),
-    effects.length > 0 && effectList(concern));
+  return h('div.concern',
+    h('span.symbol', { class: tone }, icon(tone ?? 'info'), spoken(severity)),
+    h('div', h('p', h('strong', message)), details),
+    remedyButton(concern), open);
 }
 
-/** A list of the result of findConcerns. */
-export const concernList = (concerns) => h('ul.concerns', concerns.map(item));
+/** A list of the result of findConcerns. The key has no message, whose change would fold an open incident again. */
+export const concernList = (concerns) => h('ul.concerns', concerns.map((concern, i) =>
+  h('li', { key: concern.effects.length > 0 ? `${i} ${concern.code}` : concern.message },
+    row(concern, riskDetails(concern, 3)),
+    concern.effects.length > 0 && effectList(concern))));

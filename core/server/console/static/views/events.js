@@ -6,7 +6,7 @@ import { canAudit } from '../lib/session.js';
 import { MINUTE } from '../lib/time.js';
 import { filterBox, filtered } from '../ui/form.js';
 import { recordLink } from '../ui/objects.js';
-import { badge, card, heading, muted, spoken, toneOf } from '../ui/parts.js';
+import { badge, card, heading, muted, spoken, toneOf, withCommands } from '../ui/parts.js';
 import { table } from '../ui/table.js';
 
 const MAX_KEPT = 10_000;
@@ -38,14 +38,14 @@ export function eventsView(page) {
       columns: [
         ['Time', (row) => muted(dateTime(row.time))],
         ['Topic', (row) => [badge(row.topic, toneOf(row.severity)), spoken(row.severity)]],
-        ['Event', (row) => row.message, 'wide'],
+        ['Event', (row) => withCommands(row.message), 'wide'],
         canAudit() && ['By', (row) => row.by],
         canAudit() && ['Record', (row) => recordLink(row.seq), 'number'],
       ],
     });
     return [
-      heading(title, { about: 'What has happened in the last 24 hours.' }),
-      card(rows.length > MAX_SHOWN ? `The newest ${MAX_SHOWN}` : 'Newest first', content, filterBox(page, 'Filter events')),
+      heading(title, { about: notices.length < MAX_KEPT ? 'What has happened in the last 24 hours.' : `The newest ${MAX_KEPT} events.` }),
+      card(rows.length > MAX_SHOWN ? `The newest ${MAX_SHOWN} of ${rows.length}; the filter searches all` : 'Newest first', content, filterBox(page, 'Filter events')),
     ];
   }
   return { title, load, render };

@@ -2,8 +2,9 @@
 
 import { list } from '../lib/api.js';
 import { count } from '../lib/format.js';
+import { inContext, instanceState } from '../model/states.js';
 import { filterBox, filtered } from '../ui/form.js';
-import { instanceState, instanceTable } from '../ui/objects.js';
+import { instanceTable } from '../ui/objects.js';
 import { card, heading } from '../ui/parts.js';
 
 /** @returns {import('../lib/page.js').View} */
@@ -18,5 +19,6 @@ export function instancesView(page) {
       card(count(rows.length, 'instance'), instanceTable(rows), filterBox(page, 'Filter instances')),
     ];
   }
-  return { title, kinds: ['instance', 'instance_status'], load: () => list('instances', { node }), render };
+  const load = async () => inContext(...await Promise.all([list('instances', { node }), list('services'), list('cluster/nodes')]));
+  return { title, kinds: ['instance', 'instance_status', 'service', 'node_status'], load, render };
 }

@@ -1,14 +1,15 @@
 /** @file One instance with its output, live. */
 
-import { get, lines, optional, statusOf, write } from '../lib/api.js';
+import { get, lines, list, optional, statusOf, write } from '../lib/api.js';
 import { redraw } from '../lib/dom.js';
 import { saveFile } from '../lib/files.js';
 import { connection, keepReading, untilPolling } from '../lib/live.js';
 import { canDeploy, canReadLogs } from '../lib/session.js';
+import { inContext, instanceState } from '../model/states.js';
 import { changeButton } from '../ui/dialog.js';
 import { filterBox, filtered } from '../ui/form.js';
 import { LogBox, logText, MAX_LINES, plainLine } from '../ui/log.js';
-import { instanceState, serviceLink } from '../ui/objects.js';
+import { serviceLink } from '../ui/objects.js';
 import { ago, badge, button, callout, card, empty, heading, link, problem } from '../ui/parts.js';
 import { revision } from '../ui/revisions.js';
 
@@ -43,7 +44,9 @@ export function logsView(page, id) {
   /** A link to an instance may be opened after its end. The nodes keep the last output for a day. */
   async function load() {
     try {
-      return await get(`instances/${id}`);
+      const view = await get(`instances/${id}`);
+      const [service, nodes] = await Promise.all([optional(get(`services/${view.instance.service}`)), list('cluster/nodes')]);
+      return inContext([view], service ? [service] : [], nodes)[0];
     } catch (error) {
       if (statusOf(error) !== 404 || !output || (page.data && !page.data.instance.ended)) throw error;
       const ended = (await optional(get(`services/${id.replace(/-\w+$/, '')}/ended-logs`, { instance: id })))?.instances[0];
@@ -57,7 +60,7 @@ export function logsView(page, id) {
   function logCard(output) {
     const shown = filtered(page, box.held ?? output.lines, (line) => line.text);
     const none = output.lines.length > 0 ? 'No line matches the filter.' : 'No output yet.';
-    return card('Logs', box.render(output.lines, none, shown), [
+    return card(output.lines.length < MAX_LINES ? 'Logs' : `The last ${MAX_LINES} lines`, box.render(output.lines, none, shown), [
       box.followButton(),
       filterBox(page, 'Filter lines'),
       button('Download', () => saveFile(`${id}.log`, logText(shown))),

@@ -5,8 +5,9 @@ import { h } from '../lib/dom.js';
 import { canAdminister, canOperate } from '../lib/session.js';
 import { findConcerns } from '../model/attention.js';
 import { byProtection } from '../model/data.js';
+import { inContext, isSilent, nodeState } from '../model/states.js';
 import { plannedButton } from '../ui/dialog.js';
-import { instanceTable, nodeState } from '../ui/objects.js';
+import { instanceTable } from '../ui/objects.js';
 import { ago, badge, card, facts, heading, link, padded } from '../ui/parts.js';
 import { protectionTable } from '../ui/volumes.js';
 import { concernList } from './concerns.js';
@@ -26,7 +27,7 @@ export function nodeView(page, name) {
     return [
       heading(name, { parent: link('#/nodes', 'Nodes'), state: badge(nodeState(view)), actions: actions(view) }),
       concerns.length > 0 && card('Needs attention', concernList(concerns)),
-      card('Instances', instanceTable(instances)),
+      card('Instances', instanceTable(inContext(instances, status.services, [view]))),
       card('Volumes and copies', protectionTable(rows, 'The node has no volume and no copy.')),
       card('Machine', machineFacts(view, usage?.items.find(({ node }) => node === name))),
     ];
@@ -35,10 +36,9 @@ export function nodeView(page, name) {
 }
 
 function actions(view) {
-  const isSilent = ['unreachable', 'down', 'shut down'].includes(nodeState(view));
   return view.member?.state === 'active' && [
     canOperate() && drainButton(view),
-    canAdminister() && isSilent && plannedButton(`Remove ${view.name}`, () => planRemoval(view.name), 'danger'),
+    canAdminister() && isSilent(view) && plannedButton(`Remove ${view.name}`, () => planRemoval(view.name), 'danger'),
   ];
 }
 

@@ -6,9 +6,10 @@ import { bytes, count, NONE, number } from '../lib/format.js';
 import { canCheckCluster, canOperate } from '../lib/session.js';
 import { SECOND } from '../lib/time.js';
 import { causesFirst } from '../model/attention.js';
+import { isSilent, nodeState } from '../model/states.js';
 import { changeButton, plannedButton } from '../ui/dialog.js';
-import { nodeLink, nodeState } from '../ui/objects.js';
-import { ago, badge, card, code, figures, heading, link, meter, padded, problem } from '../ui/parts.js';
+import { nodeLink } from '../ui/objects.js';
+import { ago, badge, card, code, figures, heading, link, meter, padded, problem, withCommands } from '../ui/parts.js';
 import { riskCallout } from '../ui/problems.js';
 import { table } from '../ui/table.js';
 
@@ -38,7 +39,7 @@ const render = ([rows, cluster, usage, losses]) => [
       ['State', (row) => badge(nodeState(row))],
       ['Role', (row) => (row.leader ? 'leader' : (row.member?.role ?? NONE))],
       ['Address', (row) => row.member?.address ?? NONE],
-      ['Runs', (row) => link(`#/instances${queryString({ node: row.name })}`, count(row.instances, 'instance'))],
+      ['Runs', (row) => link(`#/instances${queryString({ node: row.name })}`, isSilent(row) ? 'unknown' : count(row.instances, 'instance'))],
       ['Targets', (row) => h('div.row', row.node?.targets?.map(targetLink)), 'wide'],
       ['Version', (row) => row.node?.version],
       ['Started', (row) => ago(row.node?.started)],
@@ -55,7 +56,7 @@ const render = ([rows, cluster, usage, losses]) => [
       ['Disks', diskMeters, 'wide'],
     ],
   })),
-  losses && card('If a node is lost', lossTable(losses), code('instar cluster check')),
+  losses && card('If a node is lost', lossTable(losses)),
 ];
 
 const spaceUsed = (free, size, ...more) => meter(1 - free / size, `${bytes(size - free)} of ${bytes(size)} used`, more);
@@ -71,7 +72,7 @@ function lossTable({ risks, error }) {
     columns: [
       ['Node', (row) => h('b', row.node ?? 'all')],
       ['Severity', (row) => badge(row.severity)],
-      ['Consequence', (row) => [h('p', row.message), row.hint && h('p.muted', row.hint)], 'wide'],
+      ['Consequence', (row) => [h('p', row.message), row.hint && h('p.muted', withCommands(row.hint))], 'wide'],
     ],
   });
 }

@@ -1,18 +1,20 @@
-/** @file The overview: what needs a person, then all services and nodes. */
+/** @file The overview: what needs a person, the map of the cluster, and the figures of all services. */
 
-import { get, list, optional } from '../lib/api.js';
-import { h } from '../lib/dom.js';
+import { attempt, get, list, optional } from '../lib/api.js';
 import { count, duration, NONE, number, percent, seconds } from '../lib/format.js';
 import { DAY, HOUR, MINUTE, now } from '../lib/time.js';
 import { findConcerns } from '../model/attention.js';
+import { placeServices } from '../model/placement.js';
 import { isRollingOut, rolloutID } from '../model/rollout.js';
-import { filterBox, filtered, select } from '../ui/form.js';
-import { nodeLink, nodeState, serviceBadge, serviceLink, serviceState } from '../ui/objects.js';
-import { badge, button, callout, card, code, figures, heading, link, muted } from '../ui/parts.js';
+import { nodeState, serviceState } from '../model/states.js';
+import { filtered, select } from '../ui/form.js';
+import { serviceBadge, serviceLink } from '../ui/objects.js';
+import { badge, button, callout, card, code, figures, heading, link, muted, problem } from '../ui/parts.js';
 import { bands } from '../ui/revisions.js';
 import { table } from '../ui/table.js';
 import { concernList } from './concerns.js';
 import { ensembleCard } from './ensemble.js';
+import { clusterMap } from './map.js';
 
 const PERIODS = { hour: HOUR, day: DAY, week: 7 * DAY, month: 30 * DAY };
 const PERIOD_LABELS = { hour: 'Last hour', day: 'Last day', week: 'Last week', month: 'Last month' };
@@ -21,6 +23,7 @@ const FIRST_CONCERNS = 5;
 /** @returns {import('../lib/page.js').View} */
 export function overviewView(page) {
   const history = { rollouts: new Map(), read: 0 };
+  const map = clusterMap(page);
 
   /** The list of all rollouts is long, so it is read once a minute. The status has the newest one of each service. */
   async function loadRollouts(status) {
@@ -33,27 +36,27 @@ export function overviewView(page) {
   }
 
   async function load() {
-    const [status, nodes, measured, vulnerable] = await Promise.all([
-      get('status'), list('cluster/nodes'), optional(get('load')), optional(get('vulnerabilities')),
+    const [status, nodes, measured, vulnerable, placed] = await Promise.all([
+      get('status'), list('cluster/nodes'), optional(get('load')), optional(get('vulnerabilities')), attempt(map.load()),
     ]);
     const rollouts = await loadRollouts(status);
     return {
       status,
       nodes: nodes.filter((node) => nodeState(node) !== 'removed'),
       concerns: findConcerns(status),
+      picture: placed.error ? placed : { ...placed, rows: placeServices(status, nodes, placed) },
       services: joinServices(status, rollouts, measured, vulnerable),
       oldest: rollouts.reduce((time, rollout) => Math.min(time, Date.parse(rollout.started)), now()),
     };
   }
 
-  const render = ({ status, nodes, concerns, services, oldest }) => [
+  const render = ({ status, nodes, concerns, picture, services, oldest }) => [
     heading('Overview', { about: `${status.leader ? `${status.leader} is the leader · ` : ''}instar ${status.version}` }),
     attention(page, concerns),
+    problem(picture.error) ?? map.render(status, nodes, picture),
     totals(services, nodes),
     ensembleCard(services),
     serviceCard(page, services, oldest),
-    status.addresses && card('Addresses', h('ul.tiles.padded', status.addresses.map(addressTile))),
-    card('Nodes', h('ul.tiles.padded', nodes.map(nodeTile)), link('#/nodes', 'Details')),
   ];
   return { title: 'Overview', polls: true, load, render };
 }
@@ -118,19 +121,5 @@ function serviceCard(page, services, oldest) {
     ],
   });
   const onchange = (event) => page.setQuery({ period: event.target.value });
-  return card('Services', content, [filterBox(page, 'Filter services'), select(PERIOD_LABELS, { 'aria-label': 'Period', value: period, onchange })]);
-}
-
-function addressTile({ address, holders, unreachable }) {
-  const none = unreachable ? 'holder unknown' : 'no holder';
-  return h('li', { key: address.name },
-    h('div', h('b', address.name), h('p.muted', address.ip)),
-    badge(holders.length > 0 ? `on ${holders.join(', ')}` : none, holders.length === 1 ? 'good' : 'bad'));
-}
-
-function nodeTile(node) {
-  const role = node.leader ? 'leader' : node.member?.role;
-  return h('li', { key: node.name },
-    h('div', h('b', nodeLink(node.name)), h('p.muted', role && `${role} · `, count(node.instances, 'instance'))),
-    badge(nodeState(node)));
+  return card('Services', content, [page.query.q && muted(`Only those that match “${page.query.q}”`), select(PERIOD_LABELS, { 'aria-label': 'Period', value: period, onchange })]);
 }

@@ -8,8 +8,8 @@ import { newestFirst } from '../lib/time.js';
 import { changeButton } from '../ui/dialog.js';
 import { checkbox } from '../ui/form.js';
 import { serviceLink } from '../ui/objects.js';
-import { ago, badge, card, code, empty, heading, link, muted } from '../ui/parts.js';
-import { loadRisks, riskCallout, withCommands } from '../ui/problems.js';
+import { ago, badge, card, code, empty, heading, link, muted, withCommands } from '../ui/parts.js';
+import { loadRisks, riskCallout } from '../ui/problems.js';
 import { table } from '../ui/table.js';
 
 /** @returns {import('../lib/page.js').View} */

@@ -6,8 +6,9 @@ import { clock, count, dateTime, duration, number, percent, period, seconds } fr
 import { now } from '../lib/time.js';
 import { startOfRollout } from '../model/history.js';
 import { failureSentence, hasFailed, isDone, isGood, stepIndex, waitingSentence } from '../model/rollout.js';
+import { inContext, instanceState } from '../model/states.js';
 import { icon } from '../ui/icons.js';
-import { instanceLink, instanceState, loadByInstance, recordLink, rolloutBadge, serviceLink } from '../ui/objects.js';
+import { instanceLink, loadByInstance, recordLink, rolloutBadge, serviceLink } from '../ui/objects.js';
 import { ago, badge, callout, card, columns, diff, empty, heading, link, muted, padded, spoken } from '../ui/parts.js';
 import { colourOf, revision, trafficBar, transition } from '../ui/revisions.js';
 import { rolloutActions } from './rollout-actions.js';
@@ -26,10 +27,12 @@ export function rolloutView(page, service, ordinal) {
   let start;
 
   async function load() {
-    const [{ rollout, progress }, current, instances, routes, verdicts, interim, measured] = await Promise.all([
+    const [{ rollout, progress }, current, stored, routes, verdicts, interim, measured, nodes] = await Promise.all([
       get(`rollouts/${id}`), get(`services/${service}`), list('instances', { service }), list('routes', { service }),
       objects('verdict', { prefix: id }), optional(get(`rollouts/${id}/analysis`)), optional(get('load', { service })),
+      list('cluster/nodes'),
     ]);
+    const instances = inContext(stored, [current], nodes);
     if (rollout.from) changes ??= (await optional(get(`services/${service}/diff`, { from: rollout.from, to: rollout.to })))?.changes;
     start ??= (await optional(startOfRollout(rollout))) ?? {};
     const verdict = latestVerdict(rollout, verdicts.get(id), interim);
@@ -65,7 +68,8 @@ function summary(rollout, progress) {
   if (isGood(rollout)) return callout('good', `Revision ${rollout.to} has taken over.`, answers(rollout.evidence?.new));
   if (undecided) return callout('warn', `Waits for ${undecided}`);
   return callout('info', waitingSentence(progress) ?? 'The next step begins.',
-    troubles.slice(0, 3).map(({ instance, node, message, logs }) => [h('p', `${instance} on ${node}: ${message}`), output(logs)]));
+    troubles.slice(0, 3).map(({ instance, node, message, logs }) => [h('p', `${instance} on ${node}: ${message}`), output(logs)]),
+    troubles.length > 3 && h('p', `${troubles.length - 3} more have problems; open them below.`));
 }
 
 /** @param {{requests: number, errors: number} | undefined} counted the answers of the new revision */
@@ -118,7 +122,7 @@ function trafficCard(routes, instances, loads) {
 
 /** The instances of one revision. Of many, it shows those first that start, drain or fail. */
 function pool(ordinal, members, loads) {
-  const { healthy = [], others = [] } = Object.groupBy(members, (view) => (instanceState(view) === 'healthy' ? 'healthy' : 'others'));
+  const { healthy = [], others = [] } = Object.groupBy(members, (view) => (['healthy', 'warm'].includes(instanceState(view)) ? 'healthy' : 'others'));
   const shown = members.length > MAX_INSTANCES ? [...others, ...healthy].slice(0, MAX_INSTANCES) : members;
   function tile(view) {
     const { id, node } = view.instance;

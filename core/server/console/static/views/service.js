@@ -1,15 +1,16 @@
 /** @file One service: its problems, its actions, and one of the tabs in the folder service. */
 
-import { attempt, get, optional, statusOf, write } from '../lib/api.js';
+import { attempt, get, list, optional, statusOf, write } from '../lib/api.js';
 import { h } from '../lib/dom.js';
 import { canAudit, canDeploy, canReadLogs } from '../lib/session.js';
 import { causesFirst } from '../model/attention.js';
-import { failureSentence, hasFailed, isRollingOut, waitingSentence } from '../model/rollout.js';
+import { failureSentence, formerRevision, hasFailed, isRollingOut, waitingSentence } from '../model/rollout.js';
 import { changeButton } from '../ui/dialog.js';
 import { input } from '../ui/form.js';
 import { rolloutLink, serviceBadge } from '../ui/objects.js';
 import { callout, heading, link, problem } from '../ui/parts.js';
 import { riskCalloutWith } from '../ui/problems.js';
+import { rollbackButton } from './rollback.js';
 import { dataTab } from './service/data.js';
 import { declarationTab } from './service/declaration.js';
 import { logsTab } from './service/logs.js';
@@ -44,13 +45,18 @@ export function serviceView(page, service, tabName = '') {
   async function leaveForEnsemble(error) {
     const isEnsemble = statusOf(error) === 404 && await optional(get(`ensembles/${service}`));
     if (isEnsemble && !page.signal.aborted) location.replace(`#/ensembles/${service}`);
+
+    // A hint about logs may name an instance.
+    const isInstance = statusOf(error) === 404 && tabName === 'logs' && await optional(get(`instances/${service}`));
+    if (isInstance && !page.signal.aborted) location.replace(`#/instances/${service}`);
     throw error;
   }
 
   // A tab that cannot be read must not hide the problems.
-  const load = () => Promise.all([get(`services/${service}`), get('problems', { service }), attempt(tab.load())]).catch(leaveForEnsemble);
-  const render = ([view, risks, data]) => [
-    heading(service, { parent: parentLink(view), state: serviceBadge(view), actions: actions(view) }),
+  const load = () => Promise.all([get(`services/${service}`), get('problems', { service }), attempt(tab.load()), optional(list('rollouts', { service }))])
+    .catch(leaveForEnsemble);
+  const render = ([view, risks, data, rollouts]) => [
+    heading(service, { parent: parentLink(view), state: serviceBadge(view), actions: actions(view, rollouts) }),
     causesFirst(risks.items).filter(({ code }) => !/^(rollout_|policy_violated)/.test(code)) // those are below
       .map((risk) => riskCalloutWith(risk, remedyButton(risk))),
     view.rollout && rolloutCallout(view),
@@ -71,7 +77,8 @@ function rolloutCallout(view) {
   return isRollingOut(view) && callout('info', waitingSentence(progress) ?? 'A rollout is in progress.', more);
 }
 
-function actions({ service: { name, count, maintenance }, scaling, routes }) {
+function actions({ service: { name, count, maintenance, active }, scaling, routes }, rollouts = []) {
+  const former = formerRevision(rollouts.map((view) => view.rollout), active);
   const command = (verb, options, body) => write('POST', `services/${name}/${verb}`, { ...options, body });
   const hasPages = maintenance || routes?.some((route) => route.protocol === 'http' && !route.link);
   return [
@@ -99,5 +106,6 @@ function actions({ service: { name, count, maintenance }, scaling, routes }) {
         : 'Its HTTP routes answer with the maintenance page. The instances keep running.',
       send: (options) => command('maintenance', options, { on: !maintenance }),
     }),
+    canDeploy(name) && former > 0 && rollbackButton('Roll back', name, former),
   ];
 }

@@ -40,7 +40,9 @@ export function vulnerabilitiesTab(page, service) {
     sources?.map(({ name, failure }) => failure &&
       callout('warn', `The advisories ${name} cannot be updated.`, h('p', failure))),
     !sources?.length && callout('warn', 'There are no advisories, so nothing can be found.', h('p', 'Import some with ', code('instar advisories import'), '.')),
-    figures(['Critical', counts.severities.critical], ['High', counts.severities.high], ['Exploited', counts.exploited], ['Overdue', counts.overdue]),
+    unknown.length > 0 && findings.length === 0 && sources?.length > 0 &&
+      callout('warn', 'It is not known whether there are vulnerabilities: not all could be compared.'),
+    (findings.length > 0 || unknown.length === 0) && figures(['Critical', counts.severities.critical], ['High', counts.severities.high], ['Exploited', counts.exploited], ['Overdue', counts.overdue]),
     card('Findings', findingTable(filtered(page, findings, textOf)), [
       filterBox(page, 'Filter findings'),
       service && findings.length > 0 && canDeploy(service) &&
@@ -58,6 +60,7 @@ export function vulnerabilitiesTab(page, service) {
 function findingTable(rows) {
   return table({
     label: 'Findings',
+    none: 'None was found.',
     rows,
     columns: [
       ['Vulnerability', ({ vulnerability }) => h('b', vulnerability.id)],

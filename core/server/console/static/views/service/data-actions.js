@@ -101,7 +101,8 @@ function placeLine({ kind, name, node, taken, trouble }) {
 function olderDataWarnings(newer, { tasks = [] }, taken) {
   const later = tasks.filter((task) => Date.parse(task.last_success) > Date.parse(taken));
   return [
-    newer.length > 0 && callout('warn', 'Newer data may be in:', newer.slice(0, FIRST_PLACES).map(placeLine)),
+    newer.length > 0 && callout('warn', 'Newer data may be in:', newer.slice(0, FIRST_PLACES).map(placeLine),
+      newer.length > FIRST_PLACES && h('p', `and ${newer.length - FIRST_PLACES} more places`)),
     later.map(({ service, name }) => callout('warn', `The task ${service}/${name} ran after this data was saved.`,
       h('p', 'If the data needs its changes, such as a migration, run it again.'))),
   ];

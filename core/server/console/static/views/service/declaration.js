@@ -2,11 +2,17 @@
 
 import { get, list } from '../../lib/api.js';
 import { h } from '../../lib/dom.js';
-import { ago, badge, callout, card, code, muted, padded } from '../../ui/parts.js';
+import { saveFile } from '../../lib/files.js';
+import { Task } from '../../ui/form.js';
+import { ago, badge, button, callout, card, muted, padded, problem } from '../../ui/parts.js';
 import { table } from '../../ui/table.js';
 
 /** @returns {import('../service.js').Tab} */
 export function declarationTab(page, service) {
+  /** The page hides sensitive values. A file that can be applied needs them. */
+  const saving = new Task(async (/** @type {number} */ revision) =>
+    saveFile(`${service}.hcl`, (await get(`services/${service}/export`, { revision })).hcl));
+
   async function load() {
     const exported = await get(`services/${service}/export`, { redact: true, revision: page.query.revision });
     const { spec } = await get(`services/${service}/revisions/${exported.revision}`);
@@ -16,9 +22,10 @@ export function declarationTab(page, service) {
   }
 
   const render = ({ hcl, revision, warnings, secrets }) => [
+    problem(saving.error),
     secrets && card('Secrets', secretTable(secrets), muted('Values are never shown.')),
     card(`Revision ${revision}`, padded(warnings?.map((text) => callout('info', text)), h('pre', hcl)),
-      muted('For a file that you can apply, run ', code(`instar export ${service}`))),
+      button('Download', () => saving.run(revision))),
   ];
   return { load, render };
 }

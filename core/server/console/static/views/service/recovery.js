@@ -5,8 +5,7 @@ import { h } from '../../lib/dom.js';
 import { canOperate } from '../../lib/session.js';
 import { bestPlace } from '../../model/data.js';
 import { changeButton, plannedButton } from '../../ui/dialog.js';
-import { callout } from '../../ui/parts.js';
-import { withCommands } from '../../ui/problems.js';
+import { callout, withCommands } from '../../ui/parts.js';
 import { planRemoval } from '../node-removal.js';
 import { afterRemoval, ensembleOf, planBackupRestore, planFailover, snapshotRestore } from './data-actions.js';
 

@@ -5,6 +5,7 @@ import { h } from '../../lib/dom.js';
 import { bytes, dateTime, number, seconds } from '../../lib/format.js';
 import { canDeploy } from '../../lib/session.js';
 import { hasFailed, hasNeverServed } from '../../model/rollout.js';
+import { inContext, instanceState } from '../../model/states.js';
 import { instanceTable, loadByInstance, newestRollouts, rolloutTable } from '../../ui/objects.js';
 import { ago, badge, card, code, columns, figures, link, padded } from '../../ui/parts.js';
 import { bands, revision } from '../../ui/revisions.js';
@@ -31,15 +32,17 @@ export function summaryTab(page, service) {
   function render({ revisions, instances, rollouts, routes, measured, environment, history, nodes, callees }, view) {
     const current = measured?.services?.[0] ?? {};
     const active = revisions.find((one) => one.number === (view.service.active || view.service.revision));
+    const shown = inContext(instances, [view], nodes ?? []);
+    const warm = shown.filter((one) => instanceState(one) === 'warm').length;
     return [
       figures(
-        ['Healthy instances', view.healthy, `of ${view.service.count}`],
+        ['Healthy instances', view.healthy, [`of ${view.service.count}`, warm > 0 && `, and ${warm} warm`]],
         ['Requests per second', number(current.requests), current.errors > 0 && `${number(current.errors)} fail`],
         ['Latency, p99', seconds(current.latency)],
         ['CPU cores', number(current.cpu), current.memory !== undefined && `${bytes(current.memory)} memory`]),
       historyCard(page, history, rollouts),
       columns(trafficCard(view, routes, nodes), callsCard(routes, callees, active?.spec.calls)),
-      card('Instances', instanceTable(instances, loadByInstance(measured))),
+      card('Instances', instanceTable(shown, loadByInstance(measured))),
       card('Revisions',
         [rollouts.length > 0 && timeline(rollouts), revisionTable(view.service, revisions, rollouts, environment)],
         environment?.services.every(canDeploy) && rollbackButton('Roll back the environment', service)),

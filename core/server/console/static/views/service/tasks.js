@@ -28,7 +28,7 @@ export function tasksTab(page, service) {
         canDeploy(service) && ['Actions', taskButtons, 'number'],
       ],
     })),
-    runs.length > 0 && card('Latest runs', table({
+    runs.length > 0 && card(runs.length > MAX_RUNS ? `The latest ${MAX_RUNS} of ${runs.length} runs` : 'Latest runs', table({
       label: 'Runs',
       rows: newestFirst(runs, 'created').slice(0, MAX_RUNS),
       key: runName,

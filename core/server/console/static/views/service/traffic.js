@@ -3,6 +3,7 @@
 import { get, optional } from '../../lib/api.js';
 import { h } from '../../lib/dom.js';
 import { canRead } from '../../lib/session.js';
+import { isSilent } from '../../model/states.js';
 import { serviceBadge, serviceLink, serviceLinks } from '../../ui/objects.js';
 import { card, facts, padded } from '../../ui/parts.js';
 import { trafficBar } from '../../ui/revisions.js';
@@ -13,7 +14,10 @@ const splitAddress = (address = '') => address.match(/^(.*):(\d+)$/)?.slice(1) ?
 function urlOf({ route: { spec }, statuses }, nodes) {
   const [ip, port] = splitAddress(spec.listen);
   if (spec.protocol !== 'http' || spec.link || !port || spec.host?.includes('*')) return undefined;
-  const carrier = nodes.find(({ name }) => statuses?.some(({ node, failure }) => node === name && !failure));
+  const statusOn = ({ name }) => statuses?.find(({ node }) => node === name);
+  const carriers = nodes.filter((node) => !isSilent(node) && statusOn(node));
+  const carrier = carriers.find((node) => !statusOn(node).failure) ?? carriers[0];
+  if (!carrier && !spec.host) return undefined;
   const anyHost = splitAddress(carrier?.member?.address)[0] || location.hostname;
   const host = spec.host || (['', '0.0.0.0', '[::]'].includes(ip) ? anyHost : ip);
   return URL.parse(`${spec.tls ? 'https' : 'http'}://${host}:${port}${spec.path ?? ''}`)?.href;
