@@ -186,6 +186,15 @@ const (
 	VerbBackupUnschedule Verb = "backup.unschedule"
 )
 
+// Data that leaves the cluster.
+const (
+	VerbDownloadBackup      Verb = "download.backup" // a file of a backup
+	VerbDownloadDiagnostics Verb = "download.diagnostics"
+	VerbDownloadExport      Verb = "download.export" // of the audit log
+	VerbDownloadReport      Verb = "download.report"
+	VerbDownloadSnapshot    Verb = "download.snapshot"
+)
+
 // Checkpoints, snapshots, and the recovery after a restore.
 const (
 	VerbCheckpointCreate  Verb = "checkpoint.create"

@@ -12,13 +12,14 @@ import (
 	"github.com/instarhq/instar/core/deploy/tasks"
 	"github.com/instarhq/instar/core/node/output"
 	"github.com/instarhq/instar/core/server"
+	"github.com/instarhq/instar/core/server/downloads"
 )
 
 func (d *Daemon) startAPI(ctx context.Context) error {
 	api := d.apiParts(d.store.Leader, d.output())
 	handler, err := server.New(server.Config{
 		Routes: features.Routes(api), State: d.state, Observer: d.telemetry, Now: d.wall.Now, Logger: d.log,
-		NoteUse: d.tokenUses.Note,
+		NoteUse: d.tokenUses.Note, RecordDownload: (&downloads.Recorder{Node: d.cfg.Node, State: d.state}).Record,
 	})
 	if err != nil {
 		return err
@@ -44,9 +45,12 @@ func (d *Daemon) startMemberAPI(ctx context.Context) error {
 	api.Node.Waiting, api.Membership, api.SignClient = d.member.waits, d.member.cluster, d.member.cluster.SignClient
 	api.Addresses = d.member.cluster.FloatingAddresses
 	forwarding := d.forwarding()
+	recorder := &downloads.Recorder{Node: d.cfg.Node, State: d.state, Mesh: d.member.mesh, Leader: d.leader}
+	recorder.Serve()
 	config := server.Config{
 		Routes: features.Routes(api), State: d.state, VerifyClient: d.member.credentials.VerifyClient,
 		Forward: forwarding.LeaderOnly, NoteUse: d.tokenUses.Note, Now: d.wall.Now, Logger: d.log,
+		RecordDownload: recorder.Record,
 	}
 	forPeers, err := server.New(config) // without an observer: the node that has forwarded a request counts it
 	if err != nil {

@@ -28,6 +28,9 @@ func describe(d *core.ScaleDecision) string {
 		if d.Readings[i].Busy {
 			out.WriteString(" and open connections")
 		}
+		if r := &d.Readings[i]; r.Idle && r.Load > 0 && d.Wanted == 0 {
+			out.WriteString(", but the service is idle") // an idle instance uses some CPU and memory, too
+		}
 		fmt.Fprintf(&out, ", which needs %d", d.Wanted)
 	case len(d.Readings) == 0:
 		fmt.Fprintf(&out, "%d wanted", d.Wanted)

@@ -50,6 +50,7 @@ func (s *server) access(next http.Handler) http.Handler {
 		ctx := route.WithRequest(identity.WithCaller(r.Context(), caller), &route.Request{
 			Operation: found.Operation, Source: sourceOf(caller, r),
 			Table: s.table, State: s.State, Problem: s.problem, Logger: s.Logger,
+			Record: s.RecordDownload, Reason: r.Header.Get("Instar-Reason"),
 		})
 		switch {
 		case err == nil:

@@ -357,12 +357,12 @@ func TestAudit(t *testing.T) {
 	if _, _, err := proof.Verify(f.Trust); err != nil {
 		t.Errorf("proof: %v", err)
 	}
-	body, err := f.Export(t.Context())
+	body, err := f.Export(t.Context()) // it contains its own record
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = body.Close() }()
-	if report, err := audit.VerifyExport(body, f.Trust); err != nil || report.Records != 2 || !report.Signed {
+	if report, err := audit.VerifyExport(body, f.Trust); err != nil || report.Records != 3 || !report.Signed {
 		t.Errorf("export %+v, %v", report, err)
 	}
 	head, err := f.Head(t.Context(), 1)

@@ -46,6 +46,8 @@ type Config struct {
 	VerifyClient func(*x509.Certificate) (string, error)
 	// NoteUse records a request with a token that expires, so that the status can warn before its end. It may be nil.
 	NoteUse func(token string, now time.Time) error
+	// RecordDownload is needed by the operations that hand out data.
+	RecordDownload route.Recorder
 	// CatchUp returns when State has everything that was committed before the call. nil: it always has.
 	CatchUp func(context.Context) error
 	// Forward wraps the handlers after the check of the role, and forwards requests to the leader. nil: the node is

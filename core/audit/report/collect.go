@@ -77,6 +77,7 @@ var readers = map[core.Kind]func(entry){
 	core.KindSchedule: entry.addSnapshots, core.KindDrill: entry.addDrill, core.KindLineage: entry.addRestore,
 	core.KindRecovery: entry.addRecovery, core.KindBackupJob: entry.addBackupJob,
 	core.KindNodeSettings: entry.addSettings, core.KindBackupRepository: entry.addRetention,
+	core.KindDownload: entry.addDownload,
 }
 
 // add reads the next record.

@@ -39,7 +39,7 @@ var Frameworks = []Framework{
 			},
 			{
 				"CC6.1", "Logical access",
-				[]string{"tokens", "members", "certificates"},
+				[]string{"tokens", "members", "certificates", "downloads"},
 				"Every access over the network needs a token or a certificate with a role. The tables have all that " +
 					"were valid in the period.",
 				"Administrators at the nodes themselves: they are accounts of the operating system.",
@@ -219,7 +219,7 @@ var Frameworks = []Framework{
 			},
 			{
 				"8.15", "Logging",
-				[]string{"changes"},
+				[]string{"changes", "downloads"},
 				"Every change of instar is a record: who, when, why, and every object that was written.",
 				"Logs of your services and of the operating systems.",
 			},

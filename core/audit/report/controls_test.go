@@ -3,6 +3,7 @@ package report
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -10,7 +11,7 @@ import (
 
 // edition is the digest of a page that is made of the same records each time. If it changes, old reports can no longer
 // be computed again: raise Edition, and put the new digest here.
-const edition = "6 b8aed074a26cf585d8d0dbb87a1b0b535a3fe8e3a8e8b9a5c467da96d1b745a4"
+const edition = "7 fe2106717bc99381e8e00ae1907ffe0686ace80a26bcdc7b166d4a789ac4187b"
 
 func TestEdition(t *testing.T) {
 	l := quarter(t, "KEY")
@@ -30,6 +31,33 @@ func TestEdition(t *testing.T) {
 	}
 	if have := fmt.Sprintf("%d %s", Edition, digest([]byte(all.String()))); have != edition {
 		t.Errorf("the report is another one: raise Edition if it was released, and set edition to\n%q, not %q", have, edition)
+	}
+}
+
+// A report of the last edition is still printed byte for byte as it was released.
+func TestEditionWithoutDownloads(t *testing.T) {
+	l := quarter(t, "KEY")
+	request := node{key: "KEY"}.request(l)
+	var all []byte
+	for _, f := range Frameworks {
+		request.Framework = f.ID
+		r, err := Build(t.Context(), l, request)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		r.Edition = editionWithoutDownloads
+		r.Controls = r.controlsOf(&f)
+		r.Topics = slices.DeleteFunc(r.Topics, func(t Topic) bool { return r.lacksTopic(t.ID) })
+		page, err := printPage(r, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, page...)
+	}
+
+	if have := digest(all); have != "b8aed074a26cf585d8d0dbb87a1b0b535a3fe8e3a8e8b9a5c467da96d1b745a4" {
+		t.Errorf("the pages have the digest %s", have)
 	}
 }
 

@@ -142,7 +142,7 @@ func viewOf(r *Report) (*view, error) {
 		v.Controls = append(v.Controls, with)
 	}
 	for i := range r.Topics {
-		if described := topicOf(r.Topics[i].ID); described != nil {
+		if described := r.describeTopic(r.Topics[i].ID); described != nil {
 			v.Tables = append(v.Tables, table(described, &r.Topics[i], location))
 		}
 	}

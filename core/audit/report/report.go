@@ -12,9 +12,13 @@ const Format = 1
 
 // Edition must be increased whenever the same records would result in another report: other rows, controls or texts.
 // For a report of another edition, Verify checks only the signature, the checkpoint and the proofs of the records.
-const Edition = 6
+const Edition = 7
 
-// editionWithoutRetention has no rows for changes of the schedules of backups. Nothing else differs from Edition.
+// editionWithoutDownloads has no table of downloads, and two other texts (describeTopic).
+const editionWithoutDownloads = 6
+
+// editionWithoutRetention has no rows for changes of the schedules of backups.
+// Nothing else differs from editionWithoutDownloads.
 const editionWithoutRetention = 5
 
 // editionWithoutRejoins has one row for all members that had the same name, and no table of settings.

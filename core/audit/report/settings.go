@@ -47,6 +47,9 @@ func (e entry) addSettings() {
 
 // lacksTopic reports whether the edition of a report is older than a table.
 func (r *Report) lacksTopic(id string) bool {
+	if id == downloadsTopic.id {
+		return r.Edition <= editionWithoutDownloads
+	}
 	return r.Edition == editionWithoutRejoins && id == settingsTopic.id
 }
 

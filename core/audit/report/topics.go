@@ -184,7 +184,8 @@ var topics = []topic{
 		id: "vulnerabilities", title: "Services with vulnerabilities",
 		lead: "Known vulnerabilities of the severities critical and high, and those that attackers use, from when " +
 			"they were known in what had a service's traffic until it had none of it.",
-		empty: "No service is known to have had such a vulnerability. See “What is not known”.",
+		empty: "No revision is known to have had such a vulnerability while it had the traffic. Instances without " +
+			"traffic, such as warm ones, do not count in this table. See also “What is not known”.",
 		columns: []column{
 			{"service", "Service", false},
 			{"vulnerability", "Vulnerability", false},
@@ -257,6 +258,7 @@ var topics = []topic{
 			{"without an end", lacks("until")},
 		},
 	},
+	downloadsTopic,
 	{
 		id: "members", title: "Members of the cluster",
 		lead:  "Machines that belonged to the cluster at some time of the period.",
@@ -287,7 +289,7 @@ var topics = []topic{
 	backupTestsTopic,
 	{
 		id: "snapshots", title: "Scheduled snapshots",
-		lead:  "Snapshots that were made by hand are not recorded.",
+		lead:  "Snapshots that were made by hand are in “Data that left the cluster”.",
 		empty: "No snapshot was made by a schedule.",
 		columns: []column{
 			{"at", "When", true},

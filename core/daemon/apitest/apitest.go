@@ -38,6 +38,7 @@ import (
 	"github.com/instarhq/instar/core/observe/problems"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/server"
+	"github.com/instarhq/instar/core/server/downloads"
 	"github.com/instarhq/instar/core/server/route"
 	"github.com/instarhq/instar/core/state"
 )
@@ -164,7 +165,10 @@ func (f *Fixture) ServerConfig() server.Config {
 	for _, fixed := range (scaling.API{State: f.State, Commands: scaler{f}, Now: time.Now}).Routes() {
 		routes[slices.IndexFunc(routes, func(r route.Route) bool { return r.ID == fixed.ID })] = fixed
 	}
-	return server.Config{Routes: routes, State: f.State, Now: f.API.Now, Logger: hclog.NewNullLogger()}
+	return server.Config{
+		Routes: routes, State: f.State, Now: f.API.Now, Logger: hclog.NewNullLogger(),
+		RecordDownload: (&downloads.Recorder{Node: "n1", State: f.State}).Record,
+	}
 }
 
 // Put stores objects as control and agents would.

@@ -79,7 +79,7 @@ func (f *Feature) Routes() []route.Route {
 			ID: "list-records", Path: "GET /v1/audit/records",
 			Summary: "Records of the audit log, newest first",
 			Roles:   route.LogReaders, Scope: route.WholeCluster,
-			Shows: []core.Kind{core.KindRefusal, core.KindSecretValue, core.KindRecoveryKey},
+			Shows: []core.Kind{core.KindRefusal, core.KindSecretValue, core.KindRecoveryKey, core.KindDownload},
 		}, f.listRecords),
 		route.JSON(route.Operation{
 			ID: "show-record", Path: "GET /v1/audit/records/{seq}",
@@ -100,11 +100,13 @@ func (f *Feature) Routes() []route.Route {
 			ID: "export", Path: "GET /v1/audit/export",
 			Summary: "The whole log in instar's export format, for offline verification",
 			Roles:   route.LogReaders, Scope: route.WholeCluster,
+			HandsOut: core.VerbDownloadExport,
 		}, f.export),
 		route.Raw(route.Operation{
 			ID: "report", Path: "GET /v1/report",
 			Summary: "A signed compliance report with its proofs, as a page or as JSON",
 			Roles:   route.LogReaders, Scope: route.WholeCluster,
+			HandsOut: core.VerbDownloadReport,
 		}, f.report),
 
 		// Hashes reveal nothing of the log. Copies of them outside the cluster prove later that it was not changed.
@@ -180,14 +182,14 @@ func (f *Feature) checkWhole() error {
 	return nil
 }
 
-func (f *Feature) export(context.Context, *struct{}) (*huma.StreamResponse, error) {
+func (f *Feature) export(ctx context.Context, _ *struct{}) (*huma.StreamResponse, error) {
 	if err := f.checkWhole(); err != nil {
 		return nil, err
 	}
-	return route.Download("application/octet-stream", func(ctx context.Context, w io.Writer) error {
+	return route.Download(ctx, "the audit log", "application/octet-stream", func(ctx context.Context, w io.Writer) error {
 		_, err := audit.Export(ctx, w, f.Store, f.Signer)
 		return err
-	}), nil
+	})
 }
 
 func (f *Feature) report(ctx context.Context, in *reportInput) (*huma.StreamResponse, error) {
@@ -214,10 +216,12 @@ func (f *Feature) report(ctx context.Context, in *reportInput) (*huma.StreamResp
 			return nil, err
 		}
 	}
-	return route.Download(kind, func(_ context.Context, w io.Writer) error {
+	data := "the " + in.Framework + " report from " + made.From.Format(time.RFC3339) +
+		" to " + made.To.Format(time.RFC3339)
+	return route.Download(ctx, data, kind, func(_ context.Context, w io.Writer) error {
 		_, _ = w.Write(body) // fails only if the client has disconnected
 		return nil
-	}), nil
+	})
 }
 
 // head returns the tree head at a size; 0: the current one.

@@ -76,7 +76,8 @@ func (f *Feature) listRecords(ctx context.Context, in *listRecordsInput) (core.P
 
 func (in *listRecordsInput) matches(rec *core.Record) bool {
 	m := &rec.Txn.Meta
-	if in.Principal != "" && m.Principal != in.Principal {
+	// A user at a node's socket has @NODE after the name, except on the leader.
+	if in.Principal != "" && !strings.HasPrefix(m.Principal+"@", in.Principal+"@") {
 		return false
 	}
 	if in.Verb != "" && m.Verb != in.Verb && !strings.HasPrefix(m.Verb, in.Verb+".") {

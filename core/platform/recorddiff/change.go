@@ -101,6 +101,12 @@ func mainOps(r *core.Record) []core.Op {
 
 // changeOf compares a write with the former value of its object.
 func (h History) changeOf(ctx context.Context, seq uint64, o *core.Op) ObjectChange {
+	// A download is an event. How it differs from the one before says nothing.
+	var download core.Download
+	if o.Kind == core.KindDownload && json.Unmarshal(o.Value, &download) == nil {
+		return ObjectChange{Object: download.Data, Action: "is handed out"}
+	}
+
 	before, err := h.valueBefore(ctx, seq, o)
 	was, is := attributesOf(before), attributesOf(o.Value)
 	c := ObjectChange{Object: nameOf(o, was, is), Action: changed}

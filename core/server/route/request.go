@@ -23,6 +23,8 @@ type Request struct {
 	State     *state.State
 	Problem   func(ctx context.Context, err error) error // returns the response for an error
 	Logger    hclog.Logger
+	Record    Recorder
+	Reason    string // of a download; a write has it in its input
 }
 
 type requestKey struct{}

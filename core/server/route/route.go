@@ -32,7 +32,9 @@ type Operation struct {
 	Ensembles bool
 	// Verb is the verb of the record that the operation writes. Each method but GET needs one, or NoRecord.
 	Verb core.Verb
-	Runs Place
+	// HandsOut is the verb of the record that says who has got a file with the cluster's data. See HandOut.
+	HandsOut core.Verb
+	Runs     Place
 	// DuringRecovery lets a write run while a restored cluster waits for the approval of its recovery. Without it, every
 	// transaction of the handler is refused then. Set it only if the operation starts and replaces no instance.
 	DuringRecovery bool

@@ -12,8 +12,14 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// Download returns a response with the file that write writes.
-func Download(contentType string, write func(context.Context, io.Writer) error) *huma.StreamResponse {
+// Download returns a response with the file that write writes. data describes that file for the record of HandOut.
+func Download(
+	ctx context.Context, data, contentType string, write func(context.Context, io.Writer) error,
+) (*huma.StreamResponse, error) {
+	if err := HandOut(ctx, data); err != nil {
+		return nil, err
+	}
+
 	return &huma.StreamResponse{Body: func(response huma.Context) {
 		response.SetHeader("Content-Type", contentType)
 		response.SetStatus(http.StatusOK)
@@ -25,7 +31,7 @@ func Download(contentType string, write func(context.Context, io.Writer) error) 
 			request.Logger.Error("a download failed", "operation", request.Operation.ID, "error", err)
 			panic(http.ErrAbortHandler)
 		}
-	}}
+	}}, nil
 }
 
 // Lines returns a response with one JSON object a line. It sends the HTTP status with the first line, so an error

@@ -71,8 +71,9 @@ func (h Metrics) Routes() []route.Route {
 			ID: "debug", Path: "GET /v1/debug",
 			Summary: "This node's diagnostics without secrets, as a gzipped tar",
 			Roles:   route.Admins, Scope: route.WholeCluster,
-		}, func(context.Context, *struct{}) (*huma.StreamResponse, error) {
-			return route.Download("application/gzip", h.Diagnostics), nil
+			HandsOut: core.VerbDownloadDiagnostics,
+		}, func(ctx context.Context, _ *struct{}) (*huma.StreamResponse, error) {
+			return route.Download(ctx, "the diagnostics of the node", "application/gzip", h.Diagnostics)
 		}),
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/platform/recorddiff"
 	"github.com/instarhq/instar/sdk/kit/durable"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 func (u commands) auditCommand() *cli.Command {
@@ -29,7 +31,7 @@ func (u commands) auditCommand() *cli.Command {
 				Name: "list", Aliases: []string{"ls"}, Usage: "list records, newest first",
 				Description: "Examples:\n  instar audit list -people\n  instar audit list -object service/shop -since 24h",
 				Flags: []cli.Flag{
-					&cli.IntFlag{Name: "n", Usage: "the number of records", Value: 50},
+					&cli.IntFlag{Name: "n", Usage: "the number of records; 0: all", Value: 50},
 					&cli.BoolFlag{Name: "people", Usage: "leave out what instar has done by itself"},
 					&cli.StringFlag{Name: "principal", Usage: "only records of this `PRINCIPAL`"},
 					&cli.StringFlag{Name: "verb", Usage: "only this `VERB`, or group of verbs, for example service"},
@@ -94,40 +96,58 @@ func (u commands) auditList(c *cli.Context, api *client.Client) error {
 	if c.Bool("people") {
 		filter.Without = strings.Join(recorddiff.OwnPrincipals, ",")
 	}
-	records, err := u.records(c, api, filter, c.Int("n"))
+	if c.Int("n") < 0 {
+		return ui.Usage("-n %d is negative; -n 0 lists all records", c.Int("n"))
+	}
+
+	records, rest, err := u.records(c, api, filter, cmp.Or(c.Int("n"), math.MaxInt-1))
 	if core.CodeOf(err) == core.CodeCorrupt && len(records) > 0 && !ui.ForPrograms(c) { // those after a hole
 		return cmp.Or(u.printRecords(c.Context, historyOf(api), records), err)
 	}
 	if err != nil {
 		return err
 	}
-	return u.Show(c, records, func() error {
+
+	err = u.Show(c, records, func() error {
 		if len(records) == 0 && filter.Principal+filter.Verb+filter.Object != "" {
 			u.SayErr("no record matches; filters take whole names, for example -principal token:ci -object service/shop\n")
 		}
 		return u.printRecords(c.Context, historyOf(api), records)
 	})
+	if rest != "" {
+		u.SayErr("the list ends after %s, and %s; -n 0 lists all\n", english.Count(len(records), "record"), rest)
+	}
+	return err
 }
 
-// records reads pages until there are n records, or no more.
-func (u commands) records(c *cli.Context, api *client.Client, filter client.Records, n int) ([]core.Record, error) {
-	out := []core.Record{}
+// records reads pages until there are n records, or no more. rest says what is known of older ones; empty: none match.
+func (u commands) records(
+	c *cli.Context, api *client.Client, filter client.Records, n int,
+) (out []core.Record, rest string, _ error) {
+	out = []core.Record{}
 	for len(out) < n {
-		filter.Limit = min(n-len(out), 1000)
+		filter.Limit = min(n+1-len(out), 1000) // one more shows whether the list is cut
 		p, err := api.Records(c.Context, filter)
 		if err != nil {
-			return out, err
+			return out, "", err
 		}
+
 		out = append(out, p.Items...)
-		if p.Next == "" {
-			break
+		if len(out) > n {
+			return out[:n], "there are older ones", nil
 		}
+		if p.Next == "" {
+			return out, "", nil
+		}
+
 		filter.Before, err = strconv.ParseUint(p.Next, 10, 64)
 		if err != nil {
-			return nil, core.Errorf(core.CodeInternal, "the cursor %q of the daemon is not a number", p.Next)
+			return nil, "", core.Errorf(core.CodeInternal, "the cursor %q of the daemon is not a number", p.Next)
 		}
 	}
-	return out, nil
+
+	// To be sure, the daemon might have to search years of records.
+	return out, "there may be older ones", nil
 }
 
 func (u commands) auditExport(c *cli.Context, api *client.Client, path string) error {

@@ -67,6 +67,9 @@ func (u commands) events(c *cli.Context, api *client.Client) error {
 	if want.Follow {
 		return nil
 	}
+	if !c.IsSet("since") && !want.FromStart && want.After == 0 {
+		u.SayErr("these are the events of the last hour; -since 24h or -all shows earlier ones\n")
+	}
 	return u.Show(c, all, func() error { return nil }) // the table has been printed already
 }
 

@@ -78,13 +78,21 @@ func (u commands) vulnerabilityTable(all *core.Vulnerabilities, whole bool) erro
 			return err
 		}
 	} else {
-		u.Tell("no open vulnerabilities\n")
+		u.Tell("%s\n", describeNoFindings(all.Artifacts))
 	}
 	if hidden := len(all.Items) - rows; hidden > 0 {
 		u.Tell("%s accepted or not affecting a service; -all shows them\n", english.CountOf(hidden, "more is", "more are"))
 	}
 	u.printFailedPatches(all)
 	return nil
+}
+
+// describeNoFindings does not call clean what was not compared (I16).
+func describeNoFindings(artifacts []core.ArtifactView) string {
+	if slices.ContainsFunc(artifacts, func(a core.ArtifactView) bool { return len(a.Unknown) > 0 }) {
+		return "it is not known whether there are open vulnerabilities: none was found, but not all could be compared"
+	}
+	return "no open vulnerabilities"
 }
 
 // printFailedPatches names the services whose vulnerabilities are accepted although no user has decided that.

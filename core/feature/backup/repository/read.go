@@ -165,14 +165,20 @@ func (s *Service) Files(ctx context.Context, from, at string) (core.BackupFiles,
 }
 
 // Download returns a function that writes a file of a backup, or a directory as a tar archive.
-func (s *Service) Download(ctx context.Context, from, at string) (func(context.Context, io.Writer) error, error) {
+// data names the file and its backup.
+func (s *Service) Download(
+	ctx context.Context, from, at string,
+) (data string, write func(context.Context, io.Writer) error, _ error) {
 	o, place, err := s.openAt(ctx, from, at)
 	if err == nil && place.snapshot == "" {
 		err = o.errNoFile(place.at)
 	}
-	return func(ctx context.Context, w io.Writer) error {
+	if err != nil {
+		return "", nil, err
+	}
+	return place.at + " of backup " + o.Name, func(ctx context.Context, w io.Writer) error {
 		return o.repository.Dump(ctx, place.snapshot, place.dir, w)
-	}, err
+	}, nil
 }
 
 func (o *opened) errNoFile(at string) error {

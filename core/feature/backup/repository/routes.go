@@ -220,12 +220,13 @@ func (s *Service) reads() []route.Route {
 			ID: "download-backup-file", Path: "GET /v1/backup/file",
 			Summary: "Download a file of a backup, or a directory as a tar archive",
 			Roles:   route.Admins, Scope: route.WholeCluster,
+			HandsOut: core.VerbDownloadBackup,
 		}, func(ctx context.Context, in *fileInput) (*huma.StreamResponse, error) {
-			write, err := s.Download(ctx, in.From, in.Path)
+			data, write, err := s.Download(ctx, in.From, in.Path)
 			if err != nil {
 				return nil, err
 			}
-			return route.Download("application/octet-stream", write), nil
+			return route.Download(ctx, data, "application/octet-stream", write)
 		}),
 	}
 }

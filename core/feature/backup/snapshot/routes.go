@@ -3,12 +3,15 @@ package snapshot
 import (
 	"context"
 	"io"
+	"net/url"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/bucket"
 	"github.com/instarhq/instar/core/server/route"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 type downloadInput struct {
@@ -81,6 +84,7 @@ func (s *Service) Routes() []route.Route {
 			ID: "download-snapshot", Path: "GET /v1/snapshot",
 			Summary: "Make a snapshot and download it",
 			Roles:   route.Operators, Scope: route.WholeCluster,
+			HandsOut: core.VerbDownloadSnapshot,
 		}, s.download),
 		route.JSON(route.Operation{
 			ID: "show-snapshot-recipient", Path: "GET /v1/snapshots/recipient",
@@ -94,6 +98,7 @@ func (s *Service) Routes() []route.Route {
 			ID: "save-snapshot", Path: "POST /v1/snapshots",
 			Summary: "Make a snapshot in a directory or bucket",
 			Roles:   route.Operators, Scope: route.WholeCluster, Verb: route.NoRecord, Runs: route.OnReceiver,
+			HandsOut: core.VerbDownloadSnapshot,
 		}, s.save),
 		route.JSON(route.Operation{
 			ID: "list-snapshots", Path: "GET /v1/snapshots",
@@ -146,21 +151,53 @@ func (s *Service) Routes() []route.Route {
 	}
 }
 
-func (s *Service) download(_ context.Context, in *downloadInput) (*huma.StreamResponse, error) {
+func (s *Service) download(ctx context.Context, in *downloadInput) (*huma.StreamResponse, error) {
 	if _, err := Recipient(s.State.View()); in.Encrypt && err != nil {
 		return nil, err
 	}
 	parts := core.SnapshotParts{Artifacts: in.Artifacts, Volumes: in.Volumes, Encrypt: in.Encrypt}
-	return route.Download("application/octet-stream", func(ctx context.Context, w io.Writer) error {
+	data := s.describeFile(parts)
+	return route.Download(ctx, data, "application/octet-stream", func(ctx context.Context, w io.Writer) error {
 		_, err := s.Repository.Maker.Write(ctx, w, parts)
 		return err
-	}), nil
+	})
 }
 
 func (s *Service) save(ctx context.Context, in *saveInput) (core.SnapshotSaved, error) {
 	parts := core.SnapshotParts{Artifacts: in.Body.Artifacts, Volumes: in.Body.Volumes, Encrypt: in.Body.Encrypt}
+	if err := bucket.CheckAddress(in.Body.To); err != nil {
+		return core.SnapshotSaved{}, err
+	}
+
+	place := in.Body.To
+	if address, err := url.Parse(place); err == nil && address.User != nil {
+		place = address.Redacted()
+	}
+	if err := route.HandOut(ctx, s.describeFile(parts)+" (to "+place+")"); err != nil {
+		return core.SnapshotSaved{}, err
+	}
+
 	file, manifest, err := s.Repository.Save(ctx, in.Body.To, parts)
 	return core.SnapshotSaved{File: file, Manifest: manifest}, err
+}
+
+// describeFile says what a snapshot file contains, for the audit log.
+func (s *Service) describeFile(parts core.SnapshotParts) string {
+	content := []string{"the state", "the audit log"}
+	if _, err := Recipient(s.State.View()); err == nil {
+		content = append(content, "the encrypted keys of secrets")
+	}
+	if parts.Artifacts {
+		content = append(content, "artifacts")
+	}
+	if parts.Volumes {
+		content = append(content, "volumes")
+	}
+
+	if parts.Encrypt {
+		return "an encrypted snapshot file with " + english.And(content)
+	}
+	return "a snapshot file with " + english.And(content)
 }
 
 func (s *Service) list(ctx context.Context, in *listInput) (core.SnapshotList, error) {
