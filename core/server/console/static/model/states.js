@@ -13,7 +13,7 @@ export function serviceState({ service, healthy, membership }) {
 export function instanceState({ instance, status, isUnheard = false, isWarm = false }) {
   if (instance.run) return 'task';
   if (['failed', 'lost', 'gone'].includes(status?.phase)) return status.phase;
-  if (isUnheard) return 'unreachable';
+  if (isUnheard) return 'unknown';
   if (instance.desired !== 'run') return instance.desired === 'drain' ? 'draining' : 'stopping';
   if (status?.healthy) return isWarm ? 'warm' : 'healthy';
   return status?.verified ? 'unhealthy' : 'starting';

@@ -49,9 +49,10 @@ export function clusterMap(page) {
 
     return card('Map', [
       h('div', { 'aria-live': 'polite' }, selection?.panel),
-      h('div.map', { role: 'group', 'aria-label': 'Services by machine', tabindex: 0 }, grid),
+      h('div.map', { class: shown.length > FEW_ROWS && 'tall', role: 'group', 'aria-label': 'Services by machine', tabindex: 0 }, grid),
       h('p.map-foot.muted',
         shown.length < rows.length && h('b', `${shown.length} of ${count(rows.length, 'service')} are shown; the filter searches all. `),
+        shown.length > FEW_ROWS && `Scroll in the map for its ${shown.length} rows. `,
         !canReadAll() && 'Your token sees only these services. ',
         'Select a machine to see what its loss would cost, or a service to see who calls it. r2 is an instance of revision 2.'),
     ], [addresses.filter(({ holders }) => holders.length === 0).map(unheldAddress), filterBox(page, 'Filter services')]);
@@ -96,7 +97,7 @@ function nodeHead(page, node, addresses) {
   const held = addresses.filter(({ holders }) => holders.includes(node.name));
   return h('th', { scope: 'col', key: node.name, class: columnClass(page, node) },
     h('div.row', selector(page, 'node', node.name), badge(nodeState(node)), muted(node.leader ? 'leader' : node.member?.role),
-      held.map(({ address, holders }) => badge(`holds ${address.ip}`, holders.length === 1 ? 'info' : 'bad'))));
+      held.map(({ address, holders }) => badge(`holds ${address.ip.split('/')[0]}`, holders.length === 1 ? 'info' : 'bad'))));
 }
 
 /**
@@ -149,7 +150,7 @@ function instanceChip({ revision, state, count: alike }) {
   const isHealthy = state === 'healthy';
   const look = isHealthy ? '' : `other ${toneOf(state) ?? ''}`;
   return h('span.instance', { key: `${revision} ${state}`, class: `${colourOf(revision)} ${look}` },
-    alike > 1 && `${alike} × `, revision ? `r${revision}` : 'unknown', !isHealthy && ` ${state}`);
+    alike > 1 && `${alike} × `, revision ? `r${revision}` : 'found', !isHealthy && ` ${state}`);
 }
 
 /** @param {object} copy A VolumeReplicaView. */
