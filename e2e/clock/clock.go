@@ -6,6 +6,7 @@
 package clock
 
 import (
+	"bytes"
 	"context"
 	_ "embed"
 	"fmt"
@@ -41,6 +42,18 @@ type Clocks struct{ dir string }
 func New(dir string) *Clocks { return &Clocks{dir} }
 
 func (c *Clocks) file(node int) string { return filepath.Join(c.dir, fmt.Sprint("clock", node)) }
+
+// BuildWithTraffic is Build, and gives all proxies and relays the clock of node 1. They check the dates of the nodes'
+// certificates. Drivers do not inherit the environment, so the path of the setting is built in.
+func (c *Clocks) BuildWithTraffic(ctx context.Context, repository string, v node.Variant) error {
+	fixed := bytes.Replace(source, []byte(`os.Getenv("`+variable+`")`), []byte(strconv.Quote(c.file(1))), 1)
+	v.Files = map[string][]byte{"cmd/instard/testclock.go": source}
+	v.Drivers = []string{"instar-traffic-proxy", "instar-traffic-relay"}
+	for _, driver := range v.Drivers {
+		v.Files["cmd/"+driver+"/testclock.go"] = fixed
+	}
+	return node.BuildVariant(ctx, repository, v)
+}
 
 // Wrap changes the command line of a node, so that it has its own clock.
 func (c *Clocks) Wrap(node int, command []string) []string {

@@ -23,6 +23,8 @@ type Options struct {
 	// Packed packs them on the way, like a node that has always had this version. Otherwise the store is that of a node
 	// before its upgrade, and needs about 1 KiB for each record.
 	Packed bool
+	// Window is the number of the newest records that stay unpacked; 0: as in the product.
+	Window uint64
 }
 
 // Append adds a history that ends now to the store in a data directory. The node must have been stopped in order, and
@@ -45,7 +47,9 @@ func Append(ctx context.Context, dataDir string, options Options) (err error) {
 	}
 	defer func() { _ = os.Remove(incoming.Path()) }() // it remains only after an error
 
-	aged, err := fsm.Open(incoming.Path(), fsm.Options{FlushBytes: math.MaxInt, PendingBytes: math.MaxInt})
+	aged, err := fsm.Open(incoming.Path(), fsm.Options{
+		Window: options.Window, FlushBytes: math.MaxInt, PendingBytes: math.MaxInt,
+	})
 	if err != nil {
 		return err
 	}

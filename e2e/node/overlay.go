@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"syscall"
 )
 
@@ -18,11 +19,13 @@ type Variant struct {
 	Version string            // the version in the binary; empty: dev
 	Race    bool              // with the race detector; otherwise as in a release
 	Files   map[string][]byte // contents by path in the repository; new paths are added
+	Drivers []string          // programs in cmd that are built with these files, too
 }
 
 // BuildVariant builds a folder of binaries with another instard. The build cache works as usual.
 func BuildVariant(ctx context.Context, repository string, v Variant) error {
-	if err := linkAll(v.Bin, v.Out, "instard"); err != nil {
+	programs := append([]string{"instard"}, v.Drivers...)
+	if err := linkAll(v.Bin, v.Out, programs...); err != nil {
 		return err
 	}
 	sources, err := os.MkdirTemp("", "instar-overlay-")
@@ -50,12 +53,15 @@ func BuildVariant(ctx context.Context, repository string, v Variant) error {
 	if v.Version != "" {
 		ldflags += " -X main.version=" + v.Version
 	}
-	return goBuild(ctx, repository, v.Race, "-overlay", overlay, ldflags, "-o", filepath.Join(v.Out, "instard"),
-		"./cmd/instard")
+	args := []string{"-overlay", overlay, ldflags, "-o", v.Out + "/"}
+	for _, program := range programs {
+		args = append(args, "./cmd/"+program)
+	}
+	return goBuild(ctx, repository, v.Race, args...)
 }
 
-// linkAll creates a folder with the binaries of another one, except for one of them.
-func linkAll(from, to, except string) error {
+// linkAll creates a folder with the binaries of another one, except for some of them.
+func linkAll(from, to string, except ...string) error {
 	entries, err := os.ReadDir(from)
 	if err != nil {
 		return err
@@ -64,7 +70,7 @@ func linkAll(from, to, except string) error {
 		return err
 	}
 	for _, e := range entries {
-		if e.Name() == except {
+		if slices.Contains(except, e.Name()) {
 			continue
 		}
 		if err := linkOrCopy(filepath.Join(from, e.Name()), filepath.Join(to, e.Name())); err != nil {
