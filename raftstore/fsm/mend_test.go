@@ -77,6 +77,12 @@ func TestMend(t *testing.T) {
 	ghost := func(tx *bolt.Tx) error {
 		return tx.Bucket(bucketHistory).Put(historyKey(objectKey("service", "x"), 9), pointer{length: 3}.history())
 	}
+	createdLater := func(tx *bolt.Tx) error {
+		value := bytes.Clone(tx.Bucket(bucketHistory).Get(historyKey(lasting, 7)))
+		value[0] ^= 1
+		value[len(value)-1] ^= 1
+		return tx.Bucket(bucketHistory).Put(historyKey(lasting, 7), value)
+	}
 	noBlock := func(tx *bolt.Tx) error { return tx.Bucket(bucketBlocks).DeleteBucket(blockKey(1)) }
 
 	for name, c := range map[string]struct {
@@ -88,6 +94,7 @@ func TestMend(t *testing.T) {
 		"a current record":      {[]harm{record(3007)}, "service/lasting-3007"},
 		"a block":               {[]harm{flipBlock(1)}, "records 1025 to 2048 of the audit log"},
 		"a block and a copy":    {[]harm{flipBlock(1), record(2007)}, "service/lasting-2007"},
+		"a block and history":   {[]harm{flipBlock(0), createdLater}, "service/lasting-7"},
 		"a missing block":       {[]harm{noBlock}, "records 1025 to"},
 		"an unpacked copy":      {[]harm{record(7)}, ""},
 		"hashes":                {[]harm{node(7), node(1024), node(2048), node(2501), node(agedRecords)}, ""},

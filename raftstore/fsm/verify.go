@@ -270,6 +270,11 @@ func (r *replay) acrossLost(v *view, key string, known pointer, at uint64) (poin
 	}
 	p, err := version(v.tx.Bucket(bucketHistory).Cursor(), []byte(key), at)
 	if err == nil && p.seq > known.seq && r.lost.has(p.seq) {
+		// No hash protects this entry. If it is damaged, the object must not seem to be younger than the lost records,
+		// because its entry in bucket objects would then be corrected with this one.
+		if p.created > p.seq {
+			p.created = 0
+		}
 		return p, nil
 	}
 	return known, err
