@@ -195,6 +195,25 @@ type sink struct {
 	configIndex   uint64
 	servers       []raft.Server
 	incoming      *fsm.Incoming
+	isChecked     bool // incoming is that of a checkedFile
+}
+
+// checkedFile is the content of a restore, which this node has verified already.
+type checkedFile struct {
+	io.Reader
+	incoming *fsm.Incoming
+	size     int64
+}
+
+// WriteTo gives a sink the file itself when Raft calls io.Copy. A copy would need space, and a second check, during
+// which the leader could do nothing else.
+func (f checkedFile) WriteTo(w io.Writer) (int64, error) {
+	s, isSink := w.(*sink)
+	if !isSink {
+		return io.Copy(w, f.Reader)
+	}
+	s.incoming, s.isChecked = f.incoming, true
+	return f.size, nil
 }
 
 // ID implements raft.SnapshotSink.
@@ -223,10 +242,12 @@ func (s *sink) Close() error {
 	if s.incoming == nil {
 		return s.adapter.machine.Advance(s.index, s.term, s.configuration, s.configIndex)
 	}
-	// The file that it replaces may be the last one with records that the sender has lost.
-	sources := append([]fsm.Source{s.adapter.machine.RawRecords}, s.adapter.sources(s.servers)...)
-	if _, err := mendReceived(context.Background(), s.incoming, sources...); err != nil {
-		return err
+	if !s.isChecked {
+		// The file that it replaces may be the last one with records that the sender has lost.
+		sources := append([]fsm.Source{s.adapter.machine.RawRecords}, s.adapter.sources(s.servers)...)
+		if _, err := mendReceived(context.Background(), s.incoming, sources...); err != nil {
+			return err
+		}
 	}
 	if err := s.incoming.Place(s.index, s.term, s.configuration, s.configIndex); err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -142,14 +143,25 @@ func (s *Store) RestoreWith(
 	if !s.IsLeader() {
 		return core.Receipt{}, s.notLeader()
 	}
+
+	// A second restore must not replace the file between its check and its installation.
+	if !s.restoreMu.TryLock() {
+		return core.Receipt{}, core.Errorf(core.CodeUnavailable, "node %q is being restored", s.config.Node)
+	}
+	defer s.restoreMu.Unlock()
+
 	incoming, digest, err := receive(ctx, r, s.dir.file(stateFile+".restore"))
 	if err != nil {
 		return core.Receipt{}, err
 	}
 	defer incoming.Remove() //nolint:errcheck // the next one replaces it
 
-	if err := admit(ctx, incoming, options.AcceptDamage, append(s.peers(), s.machine.RawRecords)...); err != nil {
+	accepted, err := admit(ctx, incoming, options.AcceptDamage, append(s.peers(), s.machine.RawRecords)...)
+	if err != nil {
 		return core.Receipt{}, err
+	}
+	if accepted != "" {
+		meta.Reason = strings.TrimPrefix(meta.Reason+"; a loss is accepted: "+accepted, "; ")
 	}
 	if err := s.checkFormatOf(incoming); err != nil {
 		return core.Receipt{}, err
@@ -187,19 +199,21 @@ func CheckSnapshot(ctx context.Context, dir string, r io.Reader, acceptDamage bo
 		return err
 	}
 	defer incoming.Remove() //nolint:errcheck // the next one replaces it
-	return admit(ctx, incoming, acceptDamage)
+	_, err = admit(ctx, incoming, acceptDamage)
+	return err
 }
 
-// admit verifies the state of a snapshot, and repairs it as far as the sources can.
-func admit(ctx context.Context, incoming *fsm.Incoming, acceptDamage bool, sources ...fsm.Source) error {
+// admit verifies the state of a snapshot, and repairs it as far as the sources can. It names the damage that it
+// has accepted.
+func admit(ctx context.Context, incoming *fsm.Incoming, acceptDamage bool, sources ...fsm.Source) (string, error) {
 	damage, err := mendReceived(ctx, incoming, sources...)
 	switch {
 	case err != nil, damage.Err() == nil:
-		return err
+		return "", err
 	case acceptDamage:
-		return incoming.AcceptDamage()
+		return damage.String(), incoming.AcceptDamage()
 	}
-	return core.Errorf(core.CodeCorrupt, "the history in the snapshot is damaged: %s", damage).
+	return "", core.Errorf(core.CodeCorrupt, "the history in the snapshot is damaged: %s", damage).
 		WithHint("its current state is intact. To restore it with a hole in the audit log, add -accept-damage")
 }
 
@@ -310,7 +324,7 @@ func (s *Store) install(incoming *fsm.Incoming) error {
 	s.queue.pause(busy)
 	defer func() { s.queue.resume(s.machine.Position().Time) }()
 	meta := &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Size: stat.Size()}
-	if err := s.raft.Restore(meta, file, 0); err != nil {
+	if err := s.raft.Restore(meta, checkedFile{file, incoming, stat.Size()}, 0); err != nil {
 		return core.Errorf(core.CodeTimeout, "restore: it is not known whether the snapshot is in place: %w", err).
 			WithHint("look at the store's origin: a restored store has a higher generation")
 	}

@@ -34,6 +34,7 @@ type Store struct {
 	laggards  laggards
 	scrubber  scrubber
 	repairMu  sync.Mutex // repairs from snapshots share one file
+	restoreMu sync.Mutex // so do restores
 
 	stopping context.Context // ends with Close or a failure
 	stop     context.CancelCauseFunc
