@@ -209,6 +209,7 @@ const (
 	VerbSchedulePut       Verb = "schedule.put"
 	VerbScheduleRan       Verb = "schedule.ran"
 	VerbSnapshotDrill     Verb = "snapshot.drill"
+	VerbSnapshotRepair    Verb = "snapshot.repair" // an operator accepts the loss of records
 	VerbSnapshotRestore   Verb = "snapshot.restore"
 )
 

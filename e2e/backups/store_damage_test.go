@@ -102,6 +102,7 @@ func TestDamagedHistoryIsRestoredWithAHole(t *testing.T) {
 	b.MustFail("snapshot", "verify", badFile)
 	b.WantExit(1, "-accept-damage", "snapshot", "repair")
 	b.MustContain(b.Must("snapshot", "repair", "-accept-damage"), "has a hole at record ")
+	b.MustContain(b.MustFail("audit", "list", "-n", "1000"), "snapshot.repair", "a loss on node")
 
 	// A refusal leaves the directory ready for another attempt.
 	stage := []string{"restore", "-data-dir", filepath.Join(t.TempDir(), "d")}
@@ -116,7 +117,7 @@ func TestDamagedHistoryIsRestoredWithAHole(t *testing.T) {
 	b.MustContain(b.MustFail("audit", "verify"), "hole at record ")
 	b.MustContain(b.MustFail("report", "create", "-framework", "soc2", "-from", "2020-01-01", "-o", "json"), "hole at")
 	b.Must("audit", "prove", "1")
-	b.MustContain(b.MustFail("audit", "list", "-n", "1000"), "checkpoint.create", "hole at record ")
+	b.MustContain(b.MustFail("audit", "list", "-n", "1000"), "checkpoint.create", "hole at record ", "a loss is")
 	b.Must("backup", "resume")
 	b.Must("backup", "create")
 

@@ -4,15 +4,16 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/feature/backup/repository"
-	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/platform/snapshotfile"
 	"github.com/instarhq/instar/core/server/route"
+	"github.com/instarhq/instar/core/state"
 )
 
 // Repairable is a store that can check and repair itself.
@@ -21,6 +22,7 @@ type Repairable interface {
 	Repair(ctx context.Context, state io.Reader) (core.StoreRepair, error)
 	AcceptDamage(ctx context.Context) error
 	Damage() core.StoreDamage
+	Propose(ctx context.Context, txn core.Txn) (core.Receipt, error)
 }
 
 // repairer repairs the store of this node on request.
@@ -38,16 +40,16 @@ type repairInput struct {
 
 func (r repairer) routes() []route.Route {
 	return []route.Route{
-		route.JSON(route.Operation{
+		route.Write(route.Operation{
 			ID: "repair-store", Path: "POST /v1/snapshots/repair",
 			Summary: "Check this node's store, and repair it from the snapshot file in the body, or else from a backup",
-			Roles:   route.Admins, Scope: route.WholeCluster, Verb: route.NoRecord,
-			Runs: route.OnReceiver, MaxBody: route.AnySize,
+			Roles:   route.Admins, Scope: route.WholeCluster, Verb: core.VerbSnapshotRepair,
+			Runs: route.OnReceiver, MaxBody: route.AnySize, DuringRecovery: true,
 		}, r.repair),
 	}
 }
 
-func (r repairer) repair(ctx context.Context, in *repairInput) (result core.StoreRepair, err error) {
+func (r repairer) repair(ctx context.Context, meta core.Meta, in *repairInput) (result core.StoreRepair, err error) {
 	if r.store == nil {
 		return result, core.Errorf(core.CodeUnsupported, "the store of this node has no file to repair")
 	}
@@ -62,12 +64,35 @@ func (r repairer) repair(ctx context.Context, in *repairInput) (result core.Stor
 		return result, err
 	}
 
+	// The record comes first, so that no hole is without one. The store refuses severe damage.
+	if !result.Left.Severe {
+		if err := r.recordLoss(ctx, meta, result); err != nil {
+			return result, err
+		}
+	}
 	if err := r.store.AcceptDamage(ctx); err != nil {
 		return result, err
 	}
 	result.Left = r.store.Damage()
-	r.logger.Warn("the loss of audit records is accepted", "holes", result.Left.Holes, "by", identity.Principal(ctx))
+	r.logger.Warn("the loss of audit records is accepted", "holes", result.Left.Holes, "by", meta.Principal)
 	return result, nil
+}
+
+// recordLoss writes to the audit log who accepts the loss of which records.
+func (r repairer) recordLoss(ctx context.Context, meta core.Meta, result core.StoreRepair) error {
+	if err := state.CheckLevel(r.backups.State.View(), "a hole in the audit log", core.LevelLasting); err != nil {
+		return err
+	}
+
+	if meta.Reason != "" {
+		meta.Reason += "; "
+	}
+	meta.Reason += fmt.Sprintf("a loss on node %s is accepted: %s", result.Node, result.Left.Text)
+
+	// No object changes, but a record needs an operation. This one is a condition that always holds.
+	absent := core.Op{Kind: core.KindCheckpoint, ID: "?hole", Delete: true}
+	_, err := r.store.Propose(ctx, core.Txn{Meta: meta, Ops: []core.Op{absent}})
+	return err
 }
 
 func (r repairer) fromFile(ctx context.Context, file io.Reader) (result core.StoreRepair, err error) {
@@ -91,6 +116,9 @@ func (r repairer) fromBackups(ctx context.Context, isOptional bool) (core.StoreR
 		return r.store.Damage() == (core.StoreDamage{}), err
 	})
 	result.Left = r.store.Damage()
+	if err != nil {
+		r.logger.Warn("backups cannot be read for the repair of the store", "error", err)
+	}
 	if isOptional || result.Left.Text == "" {
 		return result, nil
 	}
