@@ -88,6 +88,11 @@ func (l *Log) Flush() {
 	if len(lines) == 0 {
 		return
 	}
+
+	if rotateIfTooLarge(path) {
+		l.Logger.Warn("the access log would fill its disk, so older lines are given up: rotate it more often",
+			"file", path, "renamed_to", path+oldSuffix)
+	}
 	err := appendTo(path, lines)
 	if err == nil && len(lines) >= maxPending {
 		err = errors.New("the disk is too slow")
