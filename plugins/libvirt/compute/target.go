@@ -111,10 +111,10 @@ func shortHash(text string) string {
 
 // Prune removes unused images, and the files of domains that were removed by hand.
 func (t *target) Prune(ctx context.Context, keep []string) (int64, error) {
-	if !t.pruning.TryLock() {
-		return 0, nil // an instance is being created; the daemon calls Prune regularly
-	}
+	// It waits for the domains that are being defined. If it gave way to them, a busy node would never prune.
+	t.pruning.Lock()
 	defer t.pruning.Unlock()
+
 	all, err := t.listAll(ctx) // also those of a cluster that had this state directory before
 	if err != nil {
 		return 0, err
