@@ -91,8 +91,7 @@ func TestDriverThatHoldsItsStateIsReplaced(t *testing.T) {
 			calls.Add(1)
 		}
 	}()
-	news, unsubscribe := h.Subscribe()
-	defer unsubscribe()
+	news := h.Changed()
 	want := upgradeAlone(t, cfg, "better")
 	for deadline := time.After(time.Minute); running(h) != want; {
 		select {

@@ -66,12 +66,11 @@ type Host struct {
 	cancel context.CancelFunc
 	group  sync.WaitGroup
 
-	mu          sync.Mutex
-	closed      bool
-	targets     map[targetKey]*target
-	drivers     []core.Driver // result of the last Discover
-	changed     chan struct{}
-	subscribers map[chan struct{}]struct{}
+	mu      sync.Mutex
+	closed  bool
+	targets map[targetKey]*target
+	drivers []core.Driver // result of the last Discover
+	changed chan struct{}
 }
 
 // New returns a Host. Open starts the first process.
@@ -100,7 +99,7 @@ func New(cfg Config) (*Host, error) {
 		cfg: cfg, log: cfg.Logger.Named("drivers"), timing: cfg.timing, lock: lockfile.Open(cfg.LockFile),
 		images:  newImages(),
 		sockets: sockets, guard: guard,
-		targets: map[targetKey]*target{}, changed: make(chan struct{}, 1), subscribers: map[chan struct{}]struct{}{},
+		targets: map[targetKey]*target{}, changed: make(chan struct{}, 1),
 	}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	return h, nil

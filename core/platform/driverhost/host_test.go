@@ -294,8 +294,6 @@ func TestEndOthersLeavesWhatIsOpen(t *testing.T) {
 func TestChangedTellsOfHealth(t *testing.T) {
 	t.Parallel()
 	h := start(t, config(t, install(t, "instar-compute-good")))
-	other, stop := h.Subscribe()
-	defer stop()
 	open(t, h, good("one"))
 	for h.Targets()[0].Healthy == false {
 		select {
@@ -304,5 +302,4 @@ func TestChangedTellsOfHealth(t *testing.T) {
 			t.Fatal("no signal of the change")
 		}
 	}
-	<-other
 }

@@ -17,7 +17,7 @@ import (
 func TestNewerHealthIsNotOverwritten(t *testing.T) {
 	h := &Host{
 		cfg: Config{StateDir: t.TempDir()}, log: hclog.NewNullLogger(),
-		changed: make(chan struct{}, 1), subscribers: map[chan struct{}]struct{}{},
+		changed: make(chan struct{}, 1),
 	}
 	target, err := newTarget(h, targetKey{core.DriverCompute, "good", "local"})
 	if err != nil {

@@ -251,8 +251,7 @@ func TestDriversFollowWhatRuns(t *testing.T) {
 		t.Errorf("a binary that may not run is published: %v, want %v", got, before)
 	}
 
-	news, stop := h.Subscribe()
-	defer stop()
+	news := h.Changed()
 	digest, err := lockfile.Open(cfg.LockFile).Lock(binary)
 	if err != nil {
 		t.Fatal(err)
