@@ -8,6 +8,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/plugins/traffic/relay/plan"
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
@@ -132,6 +133,8 @@ func (c causes) follows(r, ofNode *core.Risk) bool {
 		return c.followsLossOf(r, ofNode.Node)
 	case core.ProblemFirewall:
 		return r.Code == core.ProblemInstanceUnreachable && c.needs(r.Service, ofNode.Node)
+	case core.ProblemNodeCertificate:
+		return ofNode.Subject == plan.Driver && r.Code == core.ProblemInstanceUnreachable && c.needs(r.Service, ofNode.Node)
 	case core.ProblemDiskFull:
 		replica, _ := state.VolumeReplicas.Get(c.view, core.VolumeReplicaID(r.Service, ofNode.Node))
 		return r.Subject == ofNode.Node && replica.DiskFails

@@ -10,6 +10,7 @@ import (
 	"github.com/instarhq/instar/core/observe/hosts"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/targets"
+	"github.com/instarhq/instar/plugins/traffic/relay/plan"
 )
 
 // minAvailablePercent is the share of a machine's memory below which the kernel will soon kill processes.
@@ -53,15 +54,22 @@ func nodeRisks(v *state.View) (out []core.Risk) {
 	}
 	var firewalls []core.Risk // first, because they also make the relays of other nodes unhealthy
 	for _, name := range slices.Sorted(maps.Keys(callers)) {
-		r := nodeRisk(name, core.ProblemFirewall, core.SeverityWarning, firewallHint(name),
+		r := nodeRisk(name, core.ProblemFirewall, core.SeverityWarning, relayHint(name, reasons[name]),
 			"requests from %s do not reach the instances on %s", listSome(callers[name]), name)
 		r.Cause = &core.Failure{Message: reasons[name]}
+		if plan.IsCertificateRefused(reasons[name]) {
+			r.Code, r.Subject = core.ProblemNodeCertificate, plan.Driver
+		}
 		firewalls = append(firewalls, r)
 	}
 	return append(firewalls, out...)
 }
 
-func firewallHint(node string) string {
+// relayHint says what to do about the reason for which other nodes do not reach the relay of a node.
+func relayHint(node, reason string) string {
+	if plan.IsCertificateRefused(reason) {
+		return "check the clocks of these machines; `instar cluster status` names a member whose certificate is not valid"
+	}
 	return "`instard check` on " + node + " prints the rule that its firewall lacks"
 }
 

@@ -302,6 +302,13 @@ func TestRefusesStrangersAndOtherPorts(t *testing.T) {
 	}
 	waittest.Until(t, "a removed member is refused", func() bool { return p.n1.endpoint(p.id).State == sdk.EndpointDown })
 
+	// The stranger refuses the certificate of n2, and n2 that of the removed member.
+	for _, n := range []*node{stranger, p.n1} {
+		waittest.Until(t, "the reason is the certificate", func() bool {
+			return plan.IsCertificateRefused(n.endpoint(plan.UnreachedID("n2")).Reason)
+		})
+	}
+
 	// It joins again, with a new certificate.
 	p.n1.serial = a.identify(p.n1.identity, "n1")
 	waittest.Until(t, "the new certificate is used", func() bool { return p.n1.endpoint(p.id).State == sdk.EndpointUp })

@@ -23,6 +23,13 @@ func UnreachedID(node string) string { return unreachedPrefix + node }
 // ParseUnreached returns the node of an UnreachedID.
 func ParseUnreached(id string) (node string, ok bool) { return strings.CutPrefix(id, unreachedPrefix) }
 
+// CertificateRefused is in the reason of an UnreachedID if the relays reach each other, but one refuses the other's
+// certificate. Nodes store that reason, and a relay may be of another version than instard, so the text must stay.
+const CertificateRefused = "a certificate is refused"
+
+// IsCertificateRefused reports whether a reason has CertificateRefused.
+func IsCertificateRefused(reason string) bool { return strings.Contains(reason, CertificateRefused) }
+
 // Settings are the configuration of the target.
 type Settings struct {
 	Identity string `json:"identity"` // directory with the node's certificate and key, and the cluster's CA

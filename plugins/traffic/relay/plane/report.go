@@ -1,6 +1,7 @@
 package plane
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"maps"
@@ -10,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/instarhq/instar/plugins/traffic/relay/plan"
 )
 
 // Report describes the state of the relay process.
@@ -45,8 +48,18 @@ func unreachable(node, address string, why error) string {
 	if address == "" {
 		return fmt.Sprintf("the node has no relay; upgrade instard on %s, or see instar node show %s", node, node)
 	}
+
+	var invalid *tls.CertificateVerificationError
 	var operation *net.OpError
-	if errors.As(why, &operation) {
+	switch {
+	case errors.As(why, &invalid):
+		return fmt.Sprintf("%s: that of its relay at %s: %v", plan.CertificateRefused, address, invalid.Err)
+	case errors.Is(why, errNoCertificate):
+		return fmt.Sprintf("%s: %v", plan.CertificateRefused, why)
+	case errors.As(why, &operation):
+		if operation.Op == "remote error" { // an alert of TLS
+			return fmt.Sprintf("%s: the caller's, by its relay at %s: %v", plan.CertificateRefused, address, operation.Err)
+		}
 		why = operation.Err // the message has the address already
 	}
 	_, port, _ := net.SplitHostPort(address)

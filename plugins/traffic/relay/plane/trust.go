@@ -277,10 +277,11 @@ func (t *trust) client(node string) (*tls.Config, error) {
 			if err == nil && found != node {
 				err = fmt.Errorf("node %q has answered instead", found)
 			}
-			if err == nil {
-				own = by // a member with a certificate of the former CA trusts only that CA
+			if err != nil {
+				return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
 			}
-			return err
+			own = by // a member with a certificate of the former CA trusts only that CA
+			return nil
 		},
 		// TLS calls it after VerifyConnection, which may have changed own.
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &own.own, nil },
