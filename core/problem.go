@@ -159,6 +159,7 @@ const (
 	ProblemAuditStream         ProblemCode = "audit_stream"
 	ProblemTokenExpires        ProblemCode = "token_expires"
 	ProblemExpiresSoon         ProblemCode = "expires_soon"
+	ProblemPilesUp             ProblemCode = "piles_up"
 )
 
 // The problems of nodes and of the cluster.

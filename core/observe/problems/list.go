@@ -105,6 +105,8 @@ func (f *Finder) inState(v *state.View) []core.Risk {
 		vulnerabilityRisks(v, now),
 		policyRisks(v, now),
 		outdatedSecretRisks(v),
+		secretPileRisks(v),
+		checkpointPileRisks(v),
 		feedRisks(v),
 		settingsRisks(v),
 		f.imbalanceRisk(v),
