@@ -8,7 +8,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/plugins/traffic/relay/plan"
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
@@ -134,7 +133,7 @@ func (c causes) follows(r, ofNode *core.Risk) bool {
 	case core.ProblemFirewall:
 		return r.Code == core.ProblemInstanceUnreachable && c.needs(r.Service, ofNode.Node)
 	case core.ProblemNodeCertificate:
-		return ofNode.Subject == plan.Driver && r.Code == core.ProblemInstanceUnreachable && c.needs(r.Service, ofNode.Node)
+		return ofNode.Subject == inTraffic && r.Code == core.ProblemInstanceUnreachable && c.needs(r.Service, ofNode.Node)
 	case core.ProblemDiskFull:
 		replica, _ := state.VolumeReplicas.Get(c.view, core.VolumeReplicaID(r.Service, ofNode.Node))
 		return r.Subject == ofNode.Node && replica.DiskFails

@@ -16,6 +16,9 @@ import (
 // minAvailablePercent is the share of a machine's memory below which the kernel will soon kill processes.
 const minAvailablePercent = 5
 
+// inTraffic is the subject of a certificate that is refused where requests pass between nodes.
+const inTraffic = "traffic"
+
 // memberRisks joins the problems that stop all changes with those that the members report, and names none twice.
 func memberRisks(v *state.View, blocking, reported []core.Risk) []core.Risk {
 	out := slices.Clone(blocking)
@@ -58,7 +61,7 @@ func nodeRisks(v *state.View) (out []core.Risk) {
 			"requests from %s do not reach the instances on %s", listSome(callers[name]), name)
 		r.Cause = &core.Failure{Message: reasons[name]}
 		if plan.IsCertificateRefused(reasons[name]) {
-			r.Code, r.Subject = core.ProblemNodeCertificate, plan.Driver
+			r.Code, r.Subject = core.ProblemNodeCertificate, inTraffic
 		}
 		firewalls = append(firewalls, r)
 	}
