@@ -41,7 +41,7 @@ func (s *site) measure(ctx context.Context) error {
 	}
 
 	err = s.withEmptyNode(ctx, func(_ string, n *node.Node) error {
-		return s.clock(ctx, "restore", 1, command(n, "snapshot", "restore", "-yes", s.file("snapshot")))
+		return s.clock(ctx, n, "restore", 1, command(n, "snapshot", "restore", "-yes", s.file("snapshot")))
 	})
 	if err != nil {
 		return err
@@ -49,8 +49,15 @@ func (s *site) measure(ctx context.Context) error {
 	return s.measureSize()
 }
 
-// clock notes how long work takes.
-func (s *site) clock(ctx context.Context, name string, rounds int, work func(context.Context) error) error {
+// clock notes how long work takes, and the processor time of a node's instard, which other load changes less.
+func (s *site) clock(
+	ctx context.Context, n *node.Node, name string, rounds int, work func(context.Context) error,
+) error {
+	before, err := processorSeconds(n)
+	if err != nil {
+		return err
+	}
+
 	var times []float64
 	for range rounds {
 		began := time.Now()
@@ -60,7 +67,19 @@ func (s *site) clock(ctx context.Context, name string, rounds int, work func(con
 		times = append(times, 1000*time.Since(began).Seconds())
 	}
 	s.add(name, s.name, "ms", times...)
-	return nil
+
+	after, err := processorSeconds(n)
+	s.add(name+": processor", s.name, "ms", 1000*(after-before)/float64(rounds))
+	return err
+}
+
+func processorSeconds(n *node.Node) (float64, error) {
+	daemon, err := procfs.NewProc(n.Pid())
+	if err != nil {
+		return 0, err
+	}
+	stat, err := daemon.Stat()
+	return stat.CPUTime(), err
 }
 
 // measureStarts takes the time until the node is ready. At a cold start, the state file is not in the page cache.
@@ -85,7 +104,7 @@ func (s *site) measureStarts(ctx context.Context) error {
 		}
 		s.add(name, s.name, "ms", times...)
 	}
-	return s.clock(ctx, "check in the background", 1, s.awaitCheck)
+	return s.clock(ctx, s.n1, "check in the background", 1, s.awaitCheck)
 }
 
 func evict(path string) error {
@@ -97,13 +116,13 @@ func evict(path string) error {
 }
 
 func (s *site) measureCommands(ctx context.Context) error {
-	if err := s.clock(ctx, "apply", s.rounds, s.release); err != nil {
+	if err := s.clock(ctx, s.n1, "apply", s.rounds, s.release); err != nil {
 		return err
 	}
-	if err := s.clock(ctx, "status", 5*s.rounds, command(s.n1, "status")); err != nil {
+	if err := s.clock(ctx, s.n1, "status", 5*s.rounds, command(s.n1, "status")); err != nil {
 		return err
 	}
-	if err := s.clock(ctx, "audit list", 5*s.rounds, command(s.n1, "audit", "list")); err != nil {
+	if err := s.clock(ctx, s.n1, "audit list", 5*s.rounds, command(s.n1, "audit", "list")); err != nil {
 		return err
 	}
 
@@ -117,12 +136,12 @@ func (s *site) measureCommands(ctx context.Context) error {
 }
 
 func (s *site) measureWholeReads(ctx context.Context) error {
-	err := s.clock(ctx, "report", 1,
+	err := s.clock(ctx, s.n1, "report", 1,
 		command(s.n1, "report", "create", "-framework", "soc2", "-from", "2020-01-01", "-o", "json"))
 	if err != nil {
 		return err
 	}
-	return s.clock(ctx, "snapshot file", 1, command(s.n1, "snapshot", "save", s.file("snapshot")))
+	return s.clock(ctx, s.n1, "snapshot file", 1, command(s.n1, "snapshot", "save", s.file("snapshot")))
 }
 
 // measureJoin takes the time until a new worker is ready. It gets the same state as a voter.
@@ -135,7 +154,7 @@ func (s *site) measureJoin(ctx context.Context) error {
 	var joined string
 	err = s.withEmptyNode(ctx, func(name string, n *node.Node) error {
 		joined = name
-		return s.clock(ctx, "join", 1, func(ctx context.Context) error { return n.Join(ctx, token.Text) })
+		return s.clock(ctx, n, "join", 1, func(ctx context.Context) error { return n.Join(ctx, token.Text) })
 	})
 	if err != nil {
 		return err
