@@ -108,6 +108,9 @@ func (u commands) printTroubles(v *core.ServiceView, risks []core.Risk) {
 	for _, t := range v.Troubles[:min(5, len(v.Troubles))] {
 		u.Tell("%s %s on %s: %s\n", u.Style.Bad("!"), t.Instance, t.Node, table.Clean(t.Message))
 	}
+	if more := len(v.Troubles) - 5; more > 0 {
+		u.Tell("  and %d more: instar instance list %s\n", more, v.Service.Name)
+	}
 }
 
 func (u commands) printRollout(v *core.RolloutView) {

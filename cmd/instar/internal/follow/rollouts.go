@@ -235,6 +235,9 @@ func (w *waiter) explain(r *core.Rollout, result string) {
 		}
 		w.printLogs(t.Logs)
 	}
+	if more := len(troubles) - 3; more > 0 {
+		w.TellErr("  and %d more\n", more)
+	}
 	if len(troubles) == 0 {
 		w.printLogs(logs)
 	}

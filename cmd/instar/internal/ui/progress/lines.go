@@ -56,6 +56,9 @@ func Lines(v *core.RolloutView, now time.Time, style table.Style) []string {
 	for _, t := range head(v.Progress.Troubles, 3) {
 		out = append(out, fmt.Sprintf("   %s %s on %s: %s", style.Bad("!"), t.Instance, t.Node, table.Clean(t.Message)))
 	}
+	if more := len(v.Progress.Troubles) - 3; more > 0 {
+		out = append(out, fmt.Sprintf("     and %d more", more))
+	}
 	return out
 }
 
