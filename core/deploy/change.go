@@ -58,8 +58,8 @@ var (
 	stageWrite = stage{putAddresses, putSignatures, beginRollouts, putReaders, checkTxSize}
 )
 
-func checkEnsembles(_ context.Context, a *attempt) error {
-	return ensembles.Check(a.r, &a.Set, a.warnings)
+func checkEnsembles(ctx context.Context, a *attempt) error {
+	return ensembles.Check(ctx, a.r, &a.Set, a.warnings)
 }
 
 // stage is a list of steps. The first error ends the change.

@@ -2,12 +2,14 @@
 package ensembles
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/english"
@@ -28,17 +30,20 @@ type checker struct {
 	r        state.Reader
 	set      *core.Set
 	warnings map[string][]string
+	mayRead  func(service string) bool
 }
 
 // Check refuses a set that would break an ensemble. It adds to the warnings, which are by service.
-func Check(r state.Reader, set *core.Set, warnings map[string][]string) error {
-	c := &checker{r: r, set: set, warnings: warnings}
+func Check(ctx context.Context, r state.Reader, set *core.Set, warnings map[string][]string) error {
+	c := &checker{r: r, set: set, warnings: warnings, mayRead: identity.CallerOf(ctx).MayRead}
 	for i := range set.Services {
 		for _, check := range []func(*core.Declared) error{c.checkNames, c.checkWhole, c.checkNodes} {
 			if err := check(&set.Services[i]); err != nil {
 				return err
 			}
 		}
+		c.warnOfSwitch(&set.Services[i])
+		c.warnOfRename(&set.Services[i])
 	}
 	return c.checkEnvironments()
 }
