@@ -178,7 +178,11 @@ func check(t *testing.T, text string, drivers schemas) {
 		slices.Contains([]string{"telemetry", "volumes", "maintenance", "acme", "api", "sso", "output"}, first.Type) ||
 		first.Type == "derive" || len(first.Labels) == 2 && first.Type != "source"
 	ofPolicies := first.Type == "policy" || first.Type == "test"
-	if !configuration && !ofPolicies && first.Type != "source" {
+	if first.Type == "module" {
+		if err := os.CopyFS(filepath.Join(dir, "modules"), os.DirFS("../cmd/instar/internal/deploy/modules")); err != nil {
+			t.Fatal(err)
+		}
+	} else if !configuration && !ofPolicies && first.Type != "source" {
 		text = declaration(text, body)
 	}
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {

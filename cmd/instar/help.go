@@ -7,7 +7,7 @@ import (
 
 // helpGroups has every command, in the order of the help. The help must fit 24 lines of 80 columns.
 var helpGroups = []struct{ title, commands string }{
-	{"Declare", "init import export fmt validate"},
+	{"Declare", "init module import export fmt validate"},
 	{"Deploy", "plan apply rollback rollout revision environment source"},
 	{"Observe", "status wait logs top events metrics console"},
 	{"Operate", "service instance scale task run exec port-forward"},

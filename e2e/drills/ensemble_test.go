@@ -16,13 +16,15 @@ import (
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
-// countsInvoices adds a task for drills to the example's proxy.
-const countsInvoices = `sed -i '/task "account"/i task "invoices" {\
-when = "drill"\
-command = ["sh", "-c", "psql -d app -Atc \\"select count(*) from invoices\\" | grep -x 1000"]\
-}' db.hcl`
+// countsInvoices adds a task for drills to the module's proxy.
+const countsInvoices = `service "db" {
+  task "invoices" {
+    when    = "drill"
+    command = ["sh", "-c", "psql -d app -Atc 'select count(*) from invoices' | grep -x 1000"]
+  }
+}`
 
-// patroniSite runs examples/postgres. Its judge is psql.
+// patroniSite runs the module postgres. Its judge is psql.
 type patroniSite struct {
 	*patroni.Site
 	host int // the index of the machine that psql uses
@@ -85,7 +87,7 @@ func TestPostgresEnsembleComesBack(t *testing.T) {
 		})
 	}
 
-	s.shell(t, countsInvoices)
+	s.Overlays = countsInvoices
 	store, err := patroni.StartStore(t.Context(), t.TempDir())
 	harness.FailOn(t, err)
 	t.Cleanup(store.Close)
@@ -129,6 +131,8 @@ func TestPostgresEnsembleComesBack(t *testing.T) {
 	})
 
 	step("they return into a database that was declared again", func(t *testing.T) {
+		s.Inputs["archive"] = "false" // with it, an empty pg would refuse to start
+		harness.FailOn(t, s.Declare())
 		s.shell(t, `for name in db pg etcd; do instar service delete $name -yes -wait; done
 			for name in {pg,etcd}-{1,2,3}; do instar volume remove $name/data -yes; done
 			instar apply . -yes; instar backup restore pg -yes -timeout 3m`)

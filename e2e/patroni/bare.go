@@ -23,17 +23,20 @@ func (s *Site) bareCommand(ctx context.Context, m *machine.Machine, script strin
 		"PATH=/usr/lib/postgresql/17/bin:/usr/sbin:/usr/bin", "POSTGRES=17", "ETCD_API=3",
 		"HOME=" + command.Dir, "LISTEN=0.0.0.0", fmt.Sprint("HOST=", m.Host), "INSTAR_PORT_EMPTY=2381",
 		"INSTAR_PORT_CLIENT=2379", "INSTAR_PORT_PEER=2380", "INSTAR_PORT_SQL=5432", "INSTAR_PORT_API=8008",
-		"APP_PASSWORD=" + s.Password,
+		"APP_PASSWORD=" + s.Password, "PARAMETERS={}", "ARCHIVE=" + s.Inputs["archive"], "INSTAR_PORT_BACKUP=8432",
+		"PGUSER=postgres", "PGSSLCERT=key.pem", "PGSSLKEY=key.pem", "PYTHONUNBUFFERED=1",
+		fmt.Sprint("INSTAR_SERVICE=pg-", m.Host),
 	}
 	return command
 }
 
-func (s *Site) runBare(ctx context.Context, script string) error {
-	out, err := s.bareCommand(ctx, s.powered(), script).CombinedOutput()
+// RunBare runs a script as the member of a machine without instar, and returns its output.
+func (s *Site) RunBare(ctx context.Context, m *machine.Machine, script string) (string, error) {
+	out, err := s.bareCommand(ctx, m, script).CombinedOutput()
 	if err != nil {
-		return fmt.Errorf("%s: %w\n%s", script, err, out)
+		err = fmt.Errorf("%s: %w\n%s", script, err, out)
 	}
-	return nil
+	return string(out), err
 }
 
 func (s *Site) deployBare(ctx context.Context) error {
@@ -44,8 +47,12 @@ func (s *Site) deployBare(ctx context.Context) error {
 	if err := s.Write("hosts", hosts); err != nil {
 		return err
 	}
-	_, err := s.Shell(ctx, `./new-key >key.pem; chmod 600 key.pem
-		for disk in ../n[1-3]; do cp * $disk; chown -R nobody $disk; sync -f $disk; done`)
+	_, err := s.Shell(ctx, `umask 077; sh modules/postgres/new-key.sh >~/secrets/key.pem
+		touch ~/secrets/archive.conf
+		for disk in ../n[1-4]; do
+			cp hosts modules/postgres/*.* ~/secrets/key.pem $disk; cat ~/secrets/archive.conf >>$disk/pgbackrest.conf
+			mkdir $disk/data; chown -R nobody $disk; sync -f $disk
+		done`)
 	if err != nil {
 		return err
 	}
@@ -55,8 +62,8 @@ func (s *Site) deployBare(ctx context.Context) error {
 			return err
 		}
 	}
-	return s.runBare(ctx, `PGHOST=pg-1,pg-2,pg-3 PGTARGETSESSIONATTRS=primary PGUSER=postgres \
-		PGSSLCERT=key.pem PGSSLKEY=key.pem timeout 180 sh -e account.sh`)
+	_, err = s.RunBare(ctx, s.powered(), "python3 account.py admit")
+	return err
 }
 
 // startBare starts the programs of a machine. They run until it loses its power. Each has a session, as under
@@ -64,7 +71,7 @@ func (s *Site) deployBare(ctx context.Context) error {
 func (s *Site) startBare(m *machine.Machine) error {
 	command := s.bareCommand(context.Background(), m, `
 		INSTAR_SERVICE=etcd-$HOST setsid sh -e etcd.sh &
-		INSTAR_SERVICE=pg-$HOST setsid sh patroni.sh patroni &
+		setsid python3 start.py &
 		INSTAR_PORT_SQL=`+barePort+` setsid haproxy -db -f haproxy.cfg &`)
 
 	log, err := os.OpenFile(command.Dir+".log", os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)

@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/url"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -87,7 +86,7 @@ func (s *Site) Query(ctx context.Context, statement string) (string, error) {
 
 // QueryAsSuperuser is Query with the key.
 func (s *Site) QueryAsSuperuser(ctx context.Context, statement string) (string, error) {
-	key := filepath.Join(s.Example, "key.pem")
+	key := s.Secret("key.pem")
 	if err := os.Chmod(key, 0o600); err != nil {
 		return "", err
 	}
@@ -180,7 +179,7 @@ func (s *Site) askPatroni(ctx context.Context, member, path string, more ...stri
 		return err
 	}
 
-	key := filepath.Join(s.Example, "key.pem")
+	key := s.Secret("key.pem")
 	curl := m.Wrap("curl", "-sS", "--fail-with-body", "--max-time", "30", "--cacert", key, "--cert", key,
 		"--noproxy", "*", "--connect-to", "::"+address, "https://"+member+path)
 	_, err = machine.Execute(ctx, append(curl, more...)...)

@@ -9,9 +9,9 @@ import (
 	"github.com/instarhq/instar/e2e/machine"
 )
 
-// Debian13 returns an archive of Debian 13 with the packages of the example's Dockerfile.
+// Debian13 returns an archive of Debian 13 with the packages of the module's Dockerfile.
 func (s *Site) Debian13(ctx context.Context) (string, error) {
-	packages, err := machine.Execute(ctx, "grep", "patroni", s.Example+"/Dockerfile")
+	packages, err := machine.Execute(ctx, "grep", "patroni", s.Example+"/modules/postgres/Dockerfile")
 	if err != nil {
 		return "", err
 	}

@@ -1,5 +1,5 @@
-// Package patroni runs examples/postgres on machines with power plugs, for tests, the benchmark and the demo. It asks
-// PostgreSQL itself for the roles and the data. It needs root.
+// Package patroni runs the module postgres on machines with power plugs, for tests, the benchmark and the demo. It
+// asks PostgreSQL itself for the roles and the data. It needs root.
 package patroni
 
 import (
@@ -25,6 +25,9 @@ const Size = 3
 // patience is the time limit of a wait.
 const patience = 6 * time.Minute
 
+// Hasten is the command that changes declarations for Options.Hasty.
+const Hasten = `sed -i '/bake/s/"5s"/"0s"/; /interval/s/"10s"/"4s"/'`
+
 // Options choose the kind of a site.
 type Options struct {
 	Bin    string // the folder with instar's binaries; empty: the example's scripts run without instar
@@ -39,8 +42,9 @@ type Options struct {
 // Site is a LAN without a way out. Call Close at the end, also after an error of Open.
 type Site struct {
 	Options
-	Dir      string // temporary
-	Example  string // a copy of examples/postgres
+	Declaration
+	Dir      string // temporary; the home of the operator
+	Example  string // the team's folder, with db.hcl and modules/postgres
 	Password string // of the role app
 	Lab      *lab.Lab
 	Machines []*machine.Machine // the last one is a spare, whose instard Cluster.Add starts
@@ -52,7 +56,7 @@ type Site struct {
 
 // Open starts the machines, and forms instar's cluster.
 func Open(ctx context.Context, options Options) (s *Site, err error) {
-	s = &Site{Options: options, Password: `it's "odd": \n $HOME ${x} #ü %s;`}
+	s = &Site{Options: options, Declaration: firstDeclaration(), Password: `it's "odd": \n $HOME ${x} #ü %s;`}
 	if err := s.copyExample(); err != nil {
 		return s, err
 	}
@@ -66,7 +70,7 @@ func Open(ctx context.Context, options Options) (s *Site, err error) {
 	}
 
 	if s.Hasty {
-		if _, err := s.Shell(ctx, `sed -i '/bake/s/"5s"/"0s"/; /interval/s/"10s"/"4s"/' *.hcl`); err != nil {
+		if _, err := s.Shell(ctx, Hasten+" modules/postgres/*.hcl"); err != nil {
 			return s, err
 		}
 	}
@@ -91,9 +95,13 @@ func (s *Site) copyExample() error {
 	if err != nil {
 		return err
 	}
+	if err := os.Mkdir(s.Secret(""), 0o700); err != nil {
+		return err
+	}
 
 	s.Example = filepath.Join(s.Dir, "postgres")
-	return os.CopyFS(s.Example, os.DirFS(filepath.Join(repository, "examples", "postgres")))
+	module := os.DirFS(filepath.Join(repository, "cmd/instar/internal/deploy/modules/postgres"))
+	return os.CopyFS(filepath.Join(s.Example, "modules/postgres"), module)
 }
 
 func (s *Site) createMachines(ctx context.Context) (err error) {
@@ -163,6 +171,7 @@ func (s *Site) Shell(ctx context.Context, script string) (string, error) {
 		engine := s.Machines[0].Engine
 		command.Env = append(command.Env, "DOCKER_HOST="+engine.Endpoint, "DOCKER_CONFIG="+engine.Dir, "DOCKER_BUILDKIT=0")
 	}
+	command.Env = append(command.Environ(), "HOME="+s.Dir)
 
 	out, err := command.CombinedOutput()
 	if err != nil {
@@ -177,10 +186,10 @@ func (s *Site) Write(name, text string) error {
 }
 
 // Installation has the commands of the guide that start the example.
-const Installation = `./new-key >key.pem
-instar secret set pg-key <key.pem
-instar secret set pg-password <password
-echo '# none' | instar secret set pg-archive
+const Installation = `sh modules/postgres/new-key.sh >~/secrets/key.pem
+instar secret set pg-key -service db <~/secrets/key.pem
+instar secret set pg-password -service db <~/secrets/password
+echo '# none' | instar secret set pg-archive -service pg
 instar apply . -yes
 `
 
@@ -190,14 +199,19 @@ func (s *Site) Deploy(ctx context.Context) error { return s.DeployBy(ctx, Instal
 // DeployWithArchive is Deploy with the archive of archive.conf, which saves the release of Archiving.
 func (s *Site) DeployWithArchive(ctx context.Context) error {
 	secrets, _, _ := strings.Cut(Installation, "echo")
+	s.Inputs["archive"] = "true"
 	return s.DeployBy(ctx, secrets+Archiving)
 }
 
 // DeployBy is Deploy with other commands.
 func (s *Site) DeployBy(ctx context.Context, commands string) (err error) {
-	if err := s.Write("password", s.Password); err != nil {
+	if err := s.WriteSecret("password", s.Password); err != nil {
 		return err
 	}
+	if err := s.Declare(); err != nil {
+		return err
+	}
+
 	if s.Cluster == nil {
 		err = s.deployBare(ctx)
 	} else {
@@ -218,8 +232,11 @@ func (s *Site) DeployBy(ctx context.Context, commands string) (err error) {
 func (s *Site) Release(ctx context.Context) (string, error) {
 	s.releases++
 	want := fmt.Sprint(4+s.releases, "MB")
-	out, err := s.Shell(ctx, `sed -i 's/work_mem: [0-9]*MB/work_mem: `+want+`/' patroni.sh
-		instar apply . -yes`)
+	s.Inputs["parameters"] = fmt.Sprintf("{ work_mem = %q }", want)
+	if err := s.Declare(); err != nil {
+		return "", err
+	}
+	out, err := s.Shell(ctx, "instar apply . -yes")
 	if err != nil {
 		return out, err
 	}
@@ -251,8 +268,8 @@ func (s *Site) Logs() string {
 	if s.Cluster != nil {
 		script = strings.Join([]string{
 			"set +e; instar status",
-			`for file in pg*.hcl etcd db; do name=${file%.hcl}; echo "== $name"`,
-			"instar status $name; instar logs $name -all -tail 1500; done",
+			`for name in $(instar service list | awk 'NR > 1 { print $1 }'); do echo "== $name"`,
+			"instar status $name; instar logs $name -all -tail 500; done",
 			script,
 		}, "\n")
 	}

@@ -16,10 +16,8 @@ import (
 const storeHost = 254
 
 // Archiving has the commands of the guide that start the archive.
-const Archiving = `instar secret set pg-archive -later <archive.conf
-sed -i.before '/^ *archive *=/s/false/true/' common.hcl
+const Archiving = `instar secret set pg-archive -later <~/secrets/archive.conf
 instar apply . -yes
-./start-archive pg
 `
 
 // Store is SeaweedFS as the place of archives. It outlives a site. Call Close at the end.
@@ -67,7 +65,7 @@ func (st *Store) Serve(ctx context.Context, s *Site) error {
 	front.StartTLS()
 	st.fronts = append(st.fronts, front)
 
-	return errors.Join(err, s.Write("archive.conf", "repo1-s3-endpoint="+s.Lab.Address(storeHost)+`
+	return errors.Join(err, s.WriteSecret("archive.conf", "repo1-s3-endpoint="+s.Lab.Address(storeHost)+`
 repo1-type=s3
 repo1-s3-bucket=archive
 repo1-s3-region=us-east-1

@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"net/url"
-	"path/filepath"
 	"regexp"
 	"time"
 
@@ -17,7 +16,7 @@ var listener = regexp.MustCompile(`([\d.]+:\d+) .*"(?:etcd|openssl|patroni|docke
 
 // deployWhileAskingPorts asks each port without the key as soon as it is open, and again at the end.
 func (s *site) deployWhileAskingPorts() {
-	s.shell("umask 077; ./new-key >other.pem")
+	s.shell("umask 077; sh modules/postgres/new-key.sh >~/secrets/other.pem")
 	deployed := make(chan error, 1)
 	go func() { deployed <- s.Deploy(s.Context()) }()
 
@@ -52,11 +51,11 @@ func (s *site) askPorts(serving map[string]bool) {
 				continue
 			}
 
-			if s.isAnswered(m, "https"+target, "--cert", filepath.Join(s.Example, "key.pem")) {
+			if s.isAnswered(m, "https"+target, "--cert", s.Secret("key.pem")) {
 				serving[port] = true
 			}
 			for _, request := range [][]string{
-				{"http" + target}, {"https" + target}, {"https" + target, "--cert", filepath.Join(s.Example, "other.pem")},
+				{"http" + target}, {"https" + target}, {"https" + target, "--cert", s.Secret("other.pem")},
 			} {
 				if s.isAnswered(m, request...) {
 					s.Errorf("%s answers curl %q", port, request)

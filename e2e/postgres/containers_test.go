@@ -35,6 +35,7 @@ func (s *site) buildImage() {
 	for _, m := range s.Machines[1:] {
 		s.shell("docker -H " + m.Engine.Endpoint + " load -i ../image.tar")
 	}
+	s.Inputs["image"] = `"localhost/patroni:1"`
 }
 
 // composeWeb stores its user name at each start.

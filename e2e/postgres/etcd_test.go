@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/patroni"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk/kit/waittest"
@@ -15,12 +13,7 @@ import (
 
 func TestEmptyEtcdWaitsForItsPeers(t *testing.T) {
 	soak.Only(t)
-	need.Root(t)
-	need.Processor(t)
-	bare, err := patroni.Open(t.Context(), patroni.Options{})
-	t.Cleanup(func() { harness.FailOn(t, bare.Close()) })
-	harness.FailOn(t, err)
-	s := &site{T: t, Site: bare}
+	s := openBareSite(t)
 	s.must(s.Deploy(t.Context()))
 
 	for _, m := range s.Machines[:patroni.Size] {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -20,7 +21,7 @@ import (
 func TestGuideInstallsWhatIsTested(t *testing.T) {
 	tested := map[string]string{"Installing": patroni.Installation, "Starting the archive": patroni.Archiving}
 	for title, want := range tested {
-		if got := guide(t, title, "sh")[0]; got != want {
+		if got := guide(t, title, "sh"); !slices.Contains(got, want) {
 			t.Errorf("the guide has\n%sbut the tests run\n%s", got, want)
 		}
 	}
@@ -69,7 +70,8 @@ func (s *site) releaseHAProxy() {
 		})
 	}
 
-	s.shell("echo >>haproxy.cfg; instar apply common.hcl db.hcl -yes; instar service restart db -wait -timeout 2m")
+	s.shell("echo >>modules/postgres/haproxy.cfg; instar apply . -yes")
+	s.shell("instar service restart db -wait -timeout 2m")
 	for _, m := range s.Machines[:patroni.Size] {
 		waittest.Until(s, "HAProxy itself has the client of "+m.Name, func() bool {
 			return strings.Contains(s.on(m, "ss -Htnp state established sport 5432"), `"haproxy"`)
@@ -78,7 +80,7 @@ func (s *site) releaseHAProxy() {
 }
 
 func (s *site) lowerConnections() {
-	s.shell(guide(s.T, "Operating", "sh")[1])
+	s.shell(guide(s.T, "Settings that Patroni keeps", "sh")[0])
 	s.roles()
 	got := s.query("select current_setting('max_connections') || ' ' || current_setting('max_slot_wal_keep_size')")
 	if got != "60 10GB" {
@@ -89,7 +91,7 @@ func (s *site) lowerConnections() {
 func (s *site) changePassword() {
 	commands, old := guide(s.T, "Changing the password", "sh"), s.Password
 	s.Password = " `id` $(id)\n\\q ';-- 密码\\"
-	s.must(s.Write("password", s.Password))
+	s.must(s.WriteSecret("password", s.Password))
 	s.shell(commands[0])
 	s.wantRefused(url.UserPassword("app", old), "sslmode=disable")
 
@@ -99,11 +101,11 @@ func (s *site) changePassword() {
 }
 
 func (s *site) changeKey() {
-	s.shell("cp -p key.pem old.pem\n" + guide(s.T, "Changing the key", "sh")[0])
+	s.shell("cp -p ~/secrets/{key,old}.pem\n" + guide(s.T, "Changing the key", "sh")[0])
 	s.roles()
 	s.wantNoLoss("the new key")
 
-	s.shell("mv old.pem other.pem")
+	s.shell("mv ~/secrets/{old,other}.pem")
 	s.askPorts(map[string]bool{})
 }
 

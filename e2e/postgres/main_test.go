@@ -1,4 +1,4 @@
-// Package postgres tests examples/postgres and its guide.
+// Package postgres tests the module postgres and its guides.
 package postgres
 
 import (

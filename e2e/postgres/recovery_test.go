@@ -11,7 +11,10 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-const guideTime = "2027-03-05T14:30:00Z"
+const (
+	guideTime     = "2027-03-05T14:30:00Z"
+	recoveryTitle = "Recovering to a point in time"
+)
 
 func (s *site) startStore() *patroni.Store {
 	store, err := patroni.StartStore(s.Context(), s.TempDir())
@@ -21,81 +24,51 @@ func (s *site) startStore() *patroni.Store {
 	return store
 }
 
-func TestDroppedTableReturns(t *testing.T) {
+func TestRecoveryBesideADeadMachine(t *testing.T) {
 	soak.Only(t)
 	s := openSite(t, patroni.Options{Hasty: true})
 	store := s.startStore()
 	s.must(s.DeployWithArchive(t.Context()))
+	s.shell("instar token create dba -role deployer -service db -service etcd -service 'pg*' -limit-reads -q >~/token")
 	s.startWriter()
 
-	// The primary dies with a segment that only its standbys have.
-	store.Refuses.Store(true)
-	s.asSuperuser("select pg_switch_wal()")
-	s.wantNoLoss("the refusing store")
 	dead := s.machineOf(s.roles().Primary)
 	s.must(dead.PowerOff(t.Context()))
-	store.Refuses.Store(false)
 	s.wantNoLoss("the failover")
-	s.must(s.PowerOn(t.Context(), dead))
-	s.roles()
+	chosen := s.markAndStop()
+	s.query("drop table orders")
 
-	chosen, said := s.recoverDroppedTable("pg-1")
-	if strings.Contains(said, "on one node") {
-		t.Error("the recovery warns, although all machines are up")
-	}
-	s.shell(guide(t, "Recovering to a point in time", "sh")[4])
-	s.awaitTrue("select to_regclass('orders') is null")
-	s.shell(guide(t, "Deleting a database", "sh")[0])
+	const limited = "export INSTAR_TOKEN=$(cat ~/token); instar whoami | grep dba\n"
+	files, commands := guide(t, recoveryTitle, "hcl"), guide(t, recoveryTitle, "sh")
+	s.must(s.Write("db.hcl", strings.Replace(files[0], guideTime, inIndia(chosen), 1)))
+	s.shell(limited + commands[0] + applying + "\n" + commands[1])
+	s.must(s.Write("db.hcl", strings.Replace(files[1], guideTime, inIndia(chosen), 1)))
+	s.shell(limited + applying)
+	s.must(s.CheckIsAt(t.Context(), chosen))
 
-	s.loseSite()
-	s.recoverElsewhere(store, chosen)
-}
-
-func TestRecoveryBesideADeadMachine(t *testing.T) {
-	soak.Only(t)
-	s := openSite(t, patroni.Options{Hasty: true})
-	s.startStore()
-	s.must(s.DeployWithArchive(t.Context()))
-	s.startWriter()
-
-	primary, living := s.roles().Primary, "pg-1"
-	if primary == living {
-		living = "pg-2"
-	}
-	dead := s.machineOf(primary)
-	s.must(dead.PowerOff(t.Context()))
-	s.wantNoLoss("the failover")
-	_, said := s.recoverDroppedTable(living)
-
-	hint := regexp.MustCompile(`instar volume move \S+ -to `).FindString(said)
+	hint := regexp.MustCompile(`instar volume move \S+ -to `).FindString(s.shell("instar status pg-friday || true"))
 	if hint == "" {
-		t.Fatal("the recovery does not say that two members share a machine")
+		t.Fatal("the status does not say that two members share a machine")
 	}
 	s.must(s.PowerOn(t.Context(), dead))
 	s.shell("instar wait pg; " + hint + dead.Name + " -yes; instar wait pg-friday")
 	s.shell(`instar run db -- psql -P pager=off -Atc 'select count(distinct client_addr) from pg_stat_replication
 		where client_addr != inet_server_addr()' | grep -w 2`)
+
+	s.loseSite()
+	s.recoverElsewhere(store, chosen)
 }
 
-// recoverDroppedTable follows the guide up to the switch. It returns the chosen time, and the output of the recovery.
-func (s *site) recoverDroppedTable(livingMember string) (patroni.Moment, string) {
+// markAndStop returns a moment after which the writer has written some more rows.
+func (s *site) markAndStop() patroni.Moment {
 	chosen := s.writer.Mark()
 	s.wantNoLoss("the chosen time")
 	s.writer.Stop()
-	s.query("drop table orders")
+	return chosen
+}
 
-	const started = "select pg_postmaster_start_time()"
-	before, commands := s.query(started), guide(s.T, "Recovering to a point in time", "sh")
-	inIndia := chosen.Time.In(time.FixedZone("", 19800)).Format(time.RFC3339Nano)
-	said := s.shell(strings.NewReplacer("pg-1", livingMember, guideTime, inIndia).Replace(strings.Join(commands[:3], "")))
-	if s.query(started) != before || s.query("select to_regclass('orders') is null") != "true" {
-		s.Error("the recovery has touched the running database")
-	}
-
-	s.shell(commands[3])
-	s.must(s.CheckIsAt(s.Context(), chosen))
-	s.query("insert into orders values (-1)")
-	return chosen, said
+func inIndia(m patroni.Moment) string {
+	return m.Time.In(time.FixedZone("", 19800)).Format(time.RFC3339Nano)
 }
 
 // loseSite cuts all power when a last write is in the archive. No command makes PostgreSQL archive it.
@@ -114,34 +87,24 @@ func (s *site) loseSite() {
 // recoverElsewhere has only the store, the declarations and the passwords of a lost site.
 func (s *site) recoverElsewhere(store *patroni.Store, chosen patroni.Moment) {
 	next := openAnotherSite(s.T, patroni.Options{Hasty: true})
-	afterLoss := time.Now().Format(time.RFC3339Nano)
+	afterLoss := time.Now().Format(time.RFC3339)
 	next.must(store.Serve(s.Context(), next.Site))
-	commands := guide(s.T, "After the loss of the site", "sh")
-	next.shell("cp " + s.Example + "/{*.hcl,password} .\n" + commands[0])
+	const title = "After the loss of the site"
+	next.shell("cp " + s.Example + "/db.hcl .; cp " + s.Secret("password") + " ~/secrets\n" + guide(s.T, title, "sh")[0])
 
-	next.step("refusals", func(s *site) {
-		s.wantNoRecovery("pg pg-new 2027-03-05T14:30:00", "not a time with a zone")
-		s.wantNoRecovery("pg etcd-1 latest", "choose another name")
-		s.wantNoRecovery("pg pg-new 2001-01-01T00:00:00Z", "is before the archive")
-		s.shell("sed 's/cipher-pass=/&wrong/' archive.conf | instar secret set pg-archive")
-		s.wantNoRecovery("pg pg-new latest", "repo1-cipher-pass in the secret pg-archive is wrong")
-		s.shell("instar secret set pg-archive <archive.conf")
-		s.wantNoRecovery("pg pg-new "+afterLoss, "is after archive pg_1")
-	})
-	next.step("rows", func(s *site) {
-		s.shell("./recover pg pg-last latest; instar run pg-last-1 -- psql -h pg-1 app -c 'table last_write' -P pager=off")
-		s.shell(strings.Replace(commands[1], "latest", chosen.Time.Format(time.RFC3339Nano), 1))
-		s.must(s.CheckIsAt(s.Context(), chosen))
-	})
-}
-
-// wantNoRecovery wants an error, and the same files, services and volumes as before.
-func (s *site) wantNoRecovery(args, why string) {
-	s.Helper()
-	const all = "cksum *; for kind in service volume; do instar $kind list | cut -d' ' -f1; done"
-	before := s.shell(all)
-	s.wantFailure("./recover "+args, why)
-	if s.shell(all) != before {
-		s.Errorf("./recover %s has left something behind", args)
+	// The unchanged file must neither start an empty pg, nor repeat the recovery of pg-friday.
+	const refusal = "is new in this cluster, but the archive has a database of that name"
+	next.shell(applying + " -detach")
+	for _, logs := range []string{"logs pg-1 -all", "task logs pg-friday-1 recovery"} {
+		next.shell("until instar " + logs + " 2>&1 | grep '" + refusal + "'; do sleep 2; done")
 	}
+	next.shell("for name in db pg pg-friday; do instar service delete $name -yes -wait; done")
+
+	file := strings.Replace(guide(s.T, title, "hcl")[0], `"pg"`, `"pg-friday"`, 1)
+	next.must(next.Write("db.hcl", strings.Replace(file, "latest", afterLoss, 1)))
+	next.wantFailure(applying+" -timeout 5m", "has no later commit. A recovery reaches to")
+	next.must(next.Write("db.hcl", file))
+	next.shell(applying)
+	next.must(next.CheckIsAt(s.Context(), chosen))
+	next.query("table last_write")
 }

@@ -39,6 +39,19 @@ func openSite(t *testing.T, options patroni.Options) *site {
 func openAnotherSite(t *testing.T, options patroni.Options) *site {
 	t.Helper()
 	options.Bin = harness.Built.Bin
+	return openMachines(t, options)
+}
+
+// openBareSite starts machines on which the module's scripts run without instar.
+func openBareSite(t *testing.T) *site {
+	t.Helper()
+	need.Root(t)
+	need.Processor(t)
+	return openMachines(t, patroni.Options{})
+}
+
+func openMachines(t *testing.T, options patroni.Options) *site {
+	t.Helper()
 	opened, err := patroni.Open(t.Context(), options)
 	t.Cleanup(func() { harness.FailOn(t, opened.Close()) })
 	harness.FailOn(t, err)
@@ -69,6 +82,25 @@ func (s *site) shell(script string) string {
 	s.must(err)
 	s.Logf("%s $ %s\n%s", time.Now().Format(time.TimeOnly), script, out)
 	return out
+}
+
+const applying = "instar apply . -yes"
+
+// apply writes the site's declaration, and applies it.
+func (s *site) apply() string {
+	s.Helper()
+	s.must(s.Declare())
+	return s.shell(applying)
+}
+
+// wantWords wants texts in an output, however its lines are broken.
+func (s *site) wantWords(out string, texts ...string) {
+	s.Helper()
+	for _, text := range texts {
+		if !strings.Contains(strings.Join(strings.Fields(out), " "), text) {
+			s.Errorf("the output lacks %q", text)
+		}
+	}
 }
 
 func (s *site) query(statement string) string {
@@ -151,8 +183,10 @@ func (s *site) machineOf(member string) *machine.Machine {
 func guide(t *testing.T, title, language string) (blocks []string) {
 	t.Helper()
 	var page []byte
-	for _, name := range []string{"postgres.md", "postgres-recovery.md"} {
-		text, err := os.ReadFile(filepath.Join(harness.Built.Repository, "docs/data", name))
+	for _, name := range []string{
+		"data/postgres.md", "data/postgres-recovery.md", "reference/postgres.md", "data/postgres-takeover.md",
+	} {
+		text, err := os.ReadFile(filepath.Join(harness.Built.Repository, "docs", name))
 		harness.FailOn(t, err)
 		page = append(page, text...)
 	}

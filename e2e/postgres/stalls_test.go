@@ -17,7 +17,7 @@ const python = "python3.13"
 func TestStallsLoseNoWrite(t *testing.T) {
 	soak.Only(t)
 	s := openSite(t, patroni.Options{})
-	s.shell(`sed -i 's/grace = "2m"/grace = "10s"/' pg.hcl`) // a frozen program uses all of it
+	s.Overlays = `service "pg" { grace = "10s" }` // a frozen program uses all of it
 	s.must(s.Deploy(t.Context()))
 	s.startWriter()
 

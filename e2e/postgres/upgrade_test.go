@@ -11,9 +11,9 @@ import (
 
 // firstInstallation starts the example as it was released with API 2 of etcd.
 const firstInstallation = `mkdir ../first; git -C "$repository" archive 61ad43d0:examples/postgres | tar -xC ../first
-./new-key >key.pem
-instar secret set pg-key <key.pem
-instar secret set pg-password <password
+../first/new-key >~/secrets/key.pem
+instar secret set pg-key <~/secrets/key.pem
+instar secret set pg-password <~/secrets/password
 instar apply ../first/postgres.hcl -yes`
 
 func TestVersion15Becomes17(t *testing.T) {
@@ -22,8 +22,10 @@ func TestVersion15Becomes17(t *testing.T) {
 	s.must(s.DeployBy(t.Context(), "repository='"+harness.Built.Repository+"'\n"+firstInstallation))
 	s.startWriter()
 
-	s.shell(guide(t, "Debian 12", "sh")[0] + guide(t, "Updating from postgres.hcl", "sh")[0])
-	s.wantNoLoss("the new example")
+	s.Ensembles["pg"] = "postgres = 15, etcd_api = 2"
+	s.shell("echo '# none' | instar secret set pg-archive")
+	s.apply()
+	s.wantNoLoss("the module")
 	const withAPI3 = "instar run pg-1 -- env ETCD_API=3 python3 start.py"
 	s.wantFailure(withAPI3, "can lose writes")
 
@@ -33,14 +35,20 @@ func TestVersion15Becomes17(t *testing.T) {
 
 	// The writer goes on, so a write between the dump and the switch would be missed.
 	commands := guide(t, "A new major version", "sh")
-	s.shell(commands[0])
-	s.wantFailure("./switch pg-v17", "the clients stay where they are")
-	s.shell(commands[1] + commands[2])
+	s.Ensembles["pg-v17"] = `postgres = 17, copy_from = "pg"`
+	s.apply()
+	s.Inputs["serve"] = `"pg-v17"`
+	s.must(s.Declare())
+	s.wantFailure(applying, "pg-v17 has no database app, so the clients stay where they are")
+	s.shell(commands[0] + applying)
 	s.wantNoLoss("the new version")
 	s.wantVersion("17.")
-	s.wantFailure(commands[1], "has data already")
+	s.wantFailure(commands[0], "has data already")
 
-	s.shell(commands[3])
+	s.Inputs["serve"] = `"pg"`
+	s.must(s.Declare())
+	s.wantFailure(applying, "app of pg is closed")
+	s.shell(commands[1] + applying)
 	s.wantVersion("15.")
 }
 

@@ -118,7 +118,7 @@ func (s *site) deploy(ctx context.Context) error {
 	if err := s.Write("calls.hcl", set); err != nil {
 		return err
 	}
-	_, err = s.Shell(ctx, "./new-key >key.pem; instar apply calls.hcl -yes")
+	_, err = s.Shell(ctx, "sh modules/postgres/new-key.sh >key.pem; instar apply calls.hcl -yes")
 	return err
 }
 

@@ -1,5 +1,5 @@
-// Command ensemble runs examples/postgres with instar, and its scripts without instar. It measures in turn how long
-// writes pause for a power cut and for a release, and the throughput; then the archive. It needs root.
+// Command ensemble runs the module postgres with instar, and its scripts without instar. It measures in turn how
+// long writes pause for a power cut and for a release, and the throughput; then the archive. It needs root.
 package main
 
 import (
@@ -47,7 +47,7 @@ var trials = []trial{
 var subjects = [2]string{"instar", "Patroni alone"}
 
 func main() {
-	report.ParseFlags("-rounds 1 -seconds 1")
+	report.ParseFlags("-rounds 1 -seconds 1 -scale 1")
 	if err := run(context.Background()); err != nil {
 		fmt.Fprintln(os.Stderr, "bench-ensemble:", err)
 		os.Exit(1)

@@ -13,7 +13,7 @@ import (
 
 const ensembleEvent = "the same, with an ensemble"
 
-// losePrimary cuts the power of the primary of examples/postgres, on machines of its own. A lost order is an error.
+// losePrimary cuts the power of the primary of the module postgres, on machines of its own. A lost order is an error.
 func (d *day) losePrimary(ctx context.Context) (r result, err error) {
 	s, err := patroni.Open(ctx, patroni.Options{Bin: d.bin})
 	defer func() { err = errors.Join(err, s.Close()) }()

@@ -68,7 +68,7 @@ var subjects = []subject{
 		"e2e/drills",
 	},
 	{
-		"core/deploy/ensembles/ core/decide/turn/ core/ensemble examples/postgres/ e2e/patroni/",
+		"core/deploy/ensembles/ core/decide/turn/ core/ensemble cmd/instar/internal/deploy/modules/ e2e/patroni/",
 		"e2e/volumes/turns* e2e/*/ensemble e2e/postgres",
 	},
 

@@ -3,13 +3,16 @@ package declaration
 
 import (
 	"context"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
+	"github.com/instarhq/instar/cmd/instar/internal/deploy/modules"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
@@ -64,7 +67,12 @@ func Evaluate(u *ui.UI, c *cli.Context, schemas spec.Schemas) (core.Set, error) 
 	if err != nil {
 		return core.Set{}, err
 	}
-	return read.Set, read.Report(u, c)
+	if err := read.Report(u, c); err != nil {
+		return read.Set, err
+	}
+
+	u.SayWarnings(modules.Updates(slices.Collect(maps.Keys(read.sources.Files()))))
+	return read.Set, nil
 }
 
 // Evaluated is a set with the diagnostics about its files.

@@ -18,6 +18,6 @@ func Commands(streams *ui.UI) []*cli.Command {
 		u.initCommand(), u.applyCommand(), u.planCommand(), u.validateCommand(), u.statusCommand(), u.waitCommand(),
 		u.rollbackCommand(), u.serviceCommand(), u.scaleCommand(), u.revisionCommand(), u.rolloutCommand(),
 		u.instanceCommand(), u.routeCommand(), u.volumeCommand(), u.environmentCommand(),
-		u.addressCommand(), u.sourceCommand(), u.importCommand(), u.exportCommand(), u.fmtCommand(),
+		u.addressCommand(), u.sourceCommand(), u.importCommand(), u.exportCommand(), u.fmtCommand(), u.moduleCommand(),
 	}
 }

@@ -36,7 +36,7 @@ func (u commands) secretCommand() *cli.Command {
 					"same value again\n" +
 					"is rolled out to the services that still have an older one.\n" +
 					"If another deployer has chosen the services of the secret, the command asks, unless -service names them.\n\n" +
-					"Examples:\n  instar secret set db -service web < db.password\n" +
+					"Examples:\n  instar secret set db -service web < ~/secrets/db\n" +
 					"  openssl rand -hex 32 | instar secret set session-key",
 				Flags: append([]cli.Flag{
 					&cli.StringSliceFlag{

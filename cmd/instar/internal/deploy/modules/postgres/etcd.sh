@@ -1,6 +1,11 @@
 #!/bin/sh -e
 # Starts a member of etcd. All ports need the certificate.
-me=https://$INSTAR_SERVICE state=new ca=$HOME/ca.pem
+for program in curl:curl etcd:etcd-server etcdctl:etcd-client openssl:openssl; do
+  command -v "${program%:*}" >/dev/null || { echo "error: the package ${program#*:} is not installed" >&2; exit 1; }
+done
+
+name=etcd-${INSTAR_SERVICE##*-} # as in the certificate, whatever the prefix
+me=https://$name state=new ca=$HOME/ca.pem
 sed -n '/BEGIN CERTIFICATE/,/END CERTIFICATE/p' key.pem >"$ca"
 member() { etcdctl --cacert "$ca" --cert key.pem --key key.pem --endpoints etcd-1:2379,etcd-2:2379,etcd-3:2379 member "$@"; }
 ask() { curl -fs --http1.1 --max-time 3 --cacert "$ca" --cert key.pem "https://$1"; }
@@ -13,7 +18,7 @@ env -C "$answers" openssl s_server -quiet -WWW -accept "$LISTEN:$INSTAR_PORT_EMP
 # At the first start, each peer says that it is empty, too, or that it has never seen this member serve.
 is_first_start() {
   for peer in etcd-1 etcd-2 etcd-3; do
-    [ $peer != "$INSTAR_SERVICE" ] || continue
+    [ $peer != "$name" ] || continue
     answer=$(ask $peer:2380/members || ask $peer:2381/empty | grep -x yes) || return 1
     case $answer in *"$me:2379"*) return 1 ;; esac
   done
@@ -30,7 +35,7 @@ if [ ! -d data/etcd/member/wal ]; then
 
   if [ -n "$members" ]; then
     for id in $(echo "$members" | grep "$me:2379" | cut -d, -f1); do member remove "$id"; done
-    member list | grep -q "$me:2380" || member add "$INSTAR_SERVICE" --peer-urls "$me:2380"
+    member list | grep -q "$me:2380" || member add "$name" --peer-urls "$me:2380"
     state=existing
     while ask 'etcd-[1-3]:2380/version' | grep -q not_decided; do sleep 1; done # peers that have just started refuse it
   fi
@@ -41,7 +46,8 @@ flags=--peer-skip-client-san-verification
 case $(etcd --version) in "etcd Version: 3."[45].*) flags="--enable-v2 --experimental-peer-skip-client-san-verification" ;; esac
 
 # Peers call through a proxy, so their address is not in the certificate.
-exec etcd --name "$INSTAR_SERVICE" --data-dir data/etcd --logger zap --log-level warn --pre-vote --snapshot-count 10000 \
+# shellcheck disable=SC2086 # flags has several words
+exec etcd --name "$name" --data-dir data/etcd --logger zap --log-level warn --pre-vote --snapshot-count 10000 \
   --initial-cluster etcd-1=https://etcd-1:2380,etcd-2=https://etcd-2:2380,etcd-3=https://etcd-3:2380 --initial-cluster-state $state \
   --listen-client-urls "https://$LISTEN:$INSTAR_PORT_CLIENT" --advertise-client-urls "$me:2379" \
   --listen-peer-urls "https://$LISTEN:$INSTAR_PORT_PEER" --initial-advertise-peer-urls "$me:2380" \

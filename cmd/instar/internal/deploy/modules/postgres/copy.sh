@@ -1,12 +1,12 @@
 #!/bin/bash
-# Copies all roles and databases of the ensemble in the variable copy_from into this one, which must be empty.
+# Copies all roles and databases of the ensemble in copy_from into this one, which must be empty.
 set -euo pipefail
 fail() { echo "error: $*" >&2; exit 1; }
 sql() { psql -XAtq -v ON_ERROR_STOP=1 "$@"; }
 old='host=old-1,old-2,old-3' new=host=$INSTAR_SERVICE
 export PGTARGETSESSIONATTRS=primary PGCONNECT_TIMEOUT=10
 
-grep -qw old-1 /etc/hosts || fail "apply this ensemble with -var copy_from=NAME first"
+grep -qw old-1 /etc/hosts || fail "the entry of this ensemble has no copy_from"
 databases=$(sql "$new" -c "select count(*) from pg_database where not datistemplate")
 [ "$databases" = 1 ] || fail "this ensemble has data already; make a new one"
 
