@@ -22,6 +22,12 @@ type Ensemble struct {
 	Leaves    bool // it is the next to stop on its drained node
 }
 
+// IsFailingFirstStart reports whether a first rollout has lost an instance, and does not serve yet. That of a member
+// ends when another member fails, instead of starting instances until its deadline.
+func IsFailingFirstStart(r *core.Rollout) bool {
+	return r.From == 0 && r.Phase == core.RolloutVerifying && r.Repeats != nil
+}
+
 // awaitsTurn is the gate. It reports whether the service is a member that must not stop now.
 func (p *planner) awaitsTurn() bool {
 	if p.v.Ensemble == nil || p.v.Ensemble.Restoring {

@@ -145,6 +145,9 @@ func (p *planner) verify(r *core.Rollout) (entered bool) {
 	if ok, failed := p.checkBeforeSwitch(r); !ok {
 		return failed
 	}
+	if why := p.v.Turn.Failure; why != "" && p.v.Ensemble != nil && IsFailingFirstStart(r) {
+		return p.fail(r, &core.Failure{Message: why + p.failureDetail(r.To)})
+	}
 	if f := p.dataFailure(); f != nil && r.Recreate && r.Deadline.IsZero() { // no instance of To has started
 		return p.fail(r, f)
 	}

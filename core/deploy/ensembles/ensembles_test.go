@@ -59,6 +59,31 @@ func TestRefusals(t *testing.T) {
 	})
 }
 
+func TestCrashingFirstStartEndsWithAnotherMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, set := newWorld(t, core.LevelVerified), release("crashes", 3)
+		for i := range set.Services {
+			set.Services[i].Spec.Rollout.ProgressDeadline = core.Duration(48 * time.Hour)
+		}
+		wantPhase := func(want core.RolloutPhase) {
+			t.Helper()
+			w.pass(20 * time.Second)
+			if r, _ := state.Rollouts.Get(w.state.View(), "db-1/1"); r.Phase != want {
+				t.Errorf("the rollout of db-1 is %s, want %s", r.Phase, want)
+			}
+		}
+
+		w.must(w.engine.Apply(w.Context(), ann, set, nil))
+		wantPhase(core.RolloutVerifying)
+		w.update(func(tx *state.Tx) {
+			r, _ := state.Rollouts.Get(tx, "db-2/1")
+			r.AbortAsked = "it gives up"
+			state.Rollouts.Put(tx, r.ID(), r)
+		})
+		wantPhase(core.RolloutFailed)
+	})
+}
+
 func TestPrimaryGoesLast(t *testing.T) {
 	for name, cause := range map[string]func(*world){
 		"a release": func(w *world) { w.apply("2") },

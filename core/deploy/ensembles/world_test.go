@@ -206,6 +206,10 @@ func (w *world) observe(r state.Reader, inst *core.Instance, s core.InstanceStat
 		revision, _ := state.Revisions.Get(r, core.RevisionID(inst.Service, inst.Revision))
 		w.start(inst, revision.Spec.Env["VERSION"])
 		s.Phase, s.Prepared, s.Healthy, s.Verified = core.InstanceRunning, false, true, true
+	case s.Phase == core.InstanceFailed:
+	case w.programs[inst.Service].version == "crashes":
+		delete(w.programs, inst.Service)
+		s.Phase, s.Healthy, s.Failure = core.InstanceFailed, false, &core.Failure{Message: "exited with status 1"}
 	default:
 		s.Ready, s.Primary, s.RollCall = w.isReady(inst.Service), w.primary == inst.Service, inst.RollCall
 		if w.programs[inst.Service].drifted && s.Drift == nil {

@@ -123,7 +123,10 @@ func readEnsemble(r state.Reader, v *rollout.View) {
 // The rollback of an ensemble aborts the release of one member, and that does not end the rollbacks of the others.
 func firstFailed(r state.Reader, e *turn.Ensemble) (id string) {
 	own := e.Self.Rollout
-	if own == nil || own.Phase != core.RolloutProvisioning {
+	if own == nil {
+		return ""
+	}
+	if own.Phase != core.RolloutProvisioning && !rollout.IsFailingFirstStart(own) {
 		return ""
 	}
 
