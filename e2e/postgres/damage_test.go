@@ -183,6 +183,11 @@ func TestRecoveryIsWholeOrSaysSo(t *testing.T) {
 		l.wantError(l.members.Other, "python3 recovery.py", ".history is missing", "A recovery reaches to")
 		l.wantWholeOrTime()
 	})
+	l.step("a damaged history", func() {
+		histories := l.files("archive/pg_1/*/*.history")
+		l.harm(histories[len(histories)-1], "flip", rand.New(rand.NewPCG(1, 1)))
+		l.wantWholeOrTime()
+	})
 	l.harmAtRandom()
 	l.step("a missing last segment", func() {
 		l.writeRow()
