@@ -20,9 +20,19 @@ var volatile = regexp.MustCompile(`(?i)` + strings.Join([]string{
 	`[0-9]{6,}(\.[0-9]+)?`,                                    // a timestamp, or the name of a temporary file
 }, "|"))
 
+// hangUp matches the ways in which a client notices that its server has ended the connection. Which of them it meets
+// first is a race.
+var hangUp = regexp.MustCompile(`((read|write|readfrom)( tcp \S+)?: )+` +
+	`(connection reset by peer|broken pipe|use of closed network connection)`)
+
+// essence returns a text without what differs between attempts.
+func essence(text string) string {
+	return volatile.ReplaceAllString(hangUp.ReplaceAllString(text, "connection reset"), "")
+}
+
 // IsSame reports whether two texts describe the same failure.
 func IsSame(a, b string) bool {
-	return a == b || a != "" && b != "" && volatile.ReplaceAllString(a, "") == volatile.ReplaceAllString(b, "")
+	return a == b || a != "" && b != "" && essence(a) == essence(b)
 }
 
 // Keep returns the stored text if the current one describes the same failure, and otherwise the current one.
