@@ -190,14 +190,14 @@ func TestOnlyLastingChangesAreRecorded(t *testing.T) {
 
 func TestDocsExplainEachCode(t *testing.T) {
 	source, _ := os.ReadFile("../../problem.go")
-	docs, _ := os.ReadFile("../../../docs/operation/problems.md")
+	docs, _ := os.ReadFile("../../../docs/reference/problems.md")
 	codes := regexp.MustCompile(`ProblemCode = "(\w+)"`).FindAllStringSubmatch(string(source), -1)
 	if len(codes) == 0 {
 		t.Fatal("found no codes")
 	}
 	for _, code := range codes {
 		if !strings.Contains(string(docs), "`"+code[1]+"`") {
-			t.Errorf("docs/operation/problems.md lacks %s", code[1])
+			t.Errorf("docs/reference/problems.md lacks %s", code[1])
 		}
 	}
 }
