@@ -69,7 +69,7 @@ type LastingProblem struct {
 	Risk
 }
 
-// ProblemCode names a kind of problems for programs. docs/operation/problems.md explains each one. Later versions add
+// ProblemCode names a kind of problems for programs. docs/reference/problems.md explains each one. Later versions add
 // more.
 type ProblemCode string
 

@@ -27,7 +27,7 @@ type Source interface {
 }
 
 // Export writes the current log: a header, a checkpoint signed by signers, and the bytes of every record.
-// docs/operation/audit.md describes the format. It does not block the store, and needs the same memory for any size of
+// docs/reference/audit.md describes the format. It does not block the store, and needs the same memory for any size of
 // the log.
 func Export(ctx context.Context, w io.Writer, source Source, signers ...note.Signer) (core.TreeHead, error) {
 	head, err := source.Head(ctx)
