@@ -103,29 +103,30 @@ func TestCheckNamesWhatTheCableShows(t *testing.T) {
 	p := newPair(t, openTargets, `traffic "proxy" "local" {}`)
 	p.apply(fmt.Sprintf(tappedService, "process", "", "", 8001) +
 		fmt.Sprintf(tappedService, "docker", `artifact { source = "BUSYBOX" }`, "number = 8000", 8002))
-	hints := p.wantReadable(true)
+	hints := p.wantReadable(true, "process", "docker")
 
 	file := p.Nodes[0].DataDir() + ".hcl"
 	config, err := os.ReadFile(file)
 	harness.FailOn(t, err)
 	harness.FailOn(t, os.WriteFile(file, regexp.MustCompile(`(?m)^  address = .*$`).ReplaceAll(config, nil), 0o600))
 	harness.FailOn(t, p.Nodes[0].Restart(t.Context()))
-	p.wantReadable(true) // instances keep their paths
+	p.wantReadable(true, "process", "docker") // instances keep their paths
 
 	for _, hint := range hints {
 		p.must(append(strings.Fields(hint), "-wait")...)
 	}
-	p.wantReadable(false)
+	p.wantReadable(false, "process", "docker")
 }
 
-// wantReadable compares the cable and the check with what is expected, and returns the commands of the hints.
-func (p *pair) wantReadable(want bool) (hints []string) {
+// wantReadable compares the cable and the check with what is expected, and returns the commands of the hints. The routes
+// of the services have the ports from 8001 on.
+func (p *pair) wantReadable(want bool, services ...string) (hints []string) {
 	p.Helper()
-	for service, port := range map[string]int{"process": 8001, "docker": 8002} {
+	for i, service := range services {
 		const secret = "card-number-4111"
 		packets, err := p.lab.Capture(1, func() {
 			waittest.For(p, service+" answers", func() error {
-				url := fmt.Sprintf("http://127.0.0.1:%d/busybox?%s", port, secret)
+				url := fmt.Sprintf("http://127.0.0.1:%d/busybox?%s", 8001+i, secret)
 				get := []string{"busybox", "wget", "-Y", "off", "--spider", url}
 				_, err := machine.Execute(p.Context(), p.lab.Wrap(2, get)...)
 				return err

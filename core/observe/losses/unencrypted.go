@@ -47,6 +47,7 @@ type way struct {
 	isDirect      bool // the service has declared that
 	isAtNode      bool // host is an address of the instance's node
 	isOpened      bool // host is the address that its target has now
+	carriesCalls  bool // its instances also reach their node at host, as guests behind QEMU's NAT do
 	isElsewhere   bool // the instance does not run on its node's machine
 	fromNode      bool // another machine of the cluster carries the route
 	fromAppliance bool // a load balancer outside the cluster does
@@ -64,9 +65,11 @@ func findWay(v *state.View, route *core.Route, e core.Endpoint, shared map[rollo
 
 	home, _ := state.Nodes.Get(v, inst.Node)
 	w.isAtNode = slices.ContainsFunc(home.Subnets, func(s string) bool { return strings.HasPrefix(s, w.host+"/") })
-	w.isOpened = slices.ContainsFunc(home.Targets, func(t core.Target) bool {
-		return t.Driver == inst.Driver && t.Name == inst.Target && t.OpenAddress == w.host
-	})
+	for _, t := range home.Targets {
+		if t.Driver == inst.Driver && t.Name == inst.Target && t.OpenAddress == w.host {
+			w.isOpened, w.carriesCalls = true, t.NodeAddress == w.host
+		}
+	}
 	isRemoteEngine := w.isOpened && !w.isAtNode && len(home.Subnets) > 0
 	w.isElsewhere = isRemoteEngine || shared[rollout.Compute{Driver: inst.Driver, Target: inst.Target}]
 
@@ -98,6 +101,9 @@ func (w *way) finding() core.Risk {
 		why = fmt.Sprintf("compute %q %q on %s has an address", inst.Driver, inst.Target, inst.Node)
 		r.Severity = core.SeverityWarning
 		r.Hint = "remove address from that block with `instar cluster configure DIR`, then: " + restart
+		if w.carriesCalls {
+			r.Hint = "unless its instances call other services, for which they need it, " + r.Hint
+		}
 	default:
 		why = "an instance still has the former address of its target"
 		r.Severity, r.Hint = core.SeverityWarning, restart
