@@ -203,6 +203,7 @@ func TestLoginOutlivesItsNode(t *testing.T) {
 	digest := o.run("instar whoami", 0, `sha256:\w+`)
 	o.run(fmt.Sprintf("HOME=/nonexistent INSTAR_TOKEN_FILE=token INSTAR_CA_DIGEST=%s %s=%s,%s instar whoami",
 		digest, client.EnvAddress, n1, n2), 0, "node +n2")
+	o.applyTerraform(n1+","+n2, digest)
 
 	o.run("instar cluster remove -wait n1", 0, "n1 is removed")
 	waittest.Until(t, "the login forgets the node", func() bool {
@@ -217,6 +218,35 @@ func TestLoginOutlivesItsNode(t *testing.T) {
 	harness.FailOn(t, o.Nodes[1].Pause())
 	defer func() { harness.FailOn(t, o.Nodes[1].Continue()) }()
 	o.run("instar whoami", 0, "node +n3")
+}
+
+const secretByTerraform = `terraform {
+  required_providers {
+    instar = { source = "instarhq/instar" }
+  }
+}
+provider "instar" {
+  address   = %q
+  ca_digest = %q
+}
+resource "instar_secret" "it" {
+  name     = "from-terraform"
+  value    = "sesame"
+  version  = 1
+  services = ["late"]
+}
+`
+
+// applyTerraform changes the cluster through the provider, which has no login.
+func (o *office) applyTerraform(addresses, digest string) {
+	o.write("main.tf", fmt.Sprintf(secretByTerraform, addresses, digest))
+	override := fmt.Sprintf(`dev_overrides { "instarhq/instar" = %q }`, harness.Built.Bin)
+	o.write("rc", "provider_installation {\n"+override+"\n}\n")
+	tofu := "INSTAR_TOKEN_FILE=token TF_CLI_CONFIG_FILE=rc " + harness.DevelopmentTool(o.T, "tofu")
+
+	o.run(tofu+" apply -auto-approve", 0, "1 added")
+	o.run(tofu+" plan", 0, "No changes")
+	o.run("instar secret list", 0, "from-terraform")
 }
 
 // wantUnbrokenOutput wants that logs -f still prints, and has printed each number once.
