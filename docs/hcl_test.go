@@ -176,7 +176,10 @@ func check(t *testing.T, text string, drivers schemas) {
 	first := body.Blocks[0]
 	configuration := len(body.Attributes) > 0 ||
 		slices.Contains([]string{"telemetry", "volumes", "maintenance", "acme", "api", "sso", "output"}, first.Type) ||
-		first.Type == "derive" || len(first.Labels) == 2 && first.Type != "source"
+		first.Type == "derive" || first.Type == "outbound" || len(first.Labels) == 2 && first.Type != "source"
+	if strings.Contains(text, "# nodes/") { // the client calls the functions in a directory of settings
+		text = settingsCall.ReplaceAllString(text, `""`)
+	}
 	ofPolicies := first.Type == "policy" || first.Type == "test"
 	if first.Type == "module" {
 		if err := os.CopyFS(filepath.Join(dir, "modules"), os.DirFS("../cmd/instar/internal/deploy/modules")); err != nil {
@@ -252,8 +255,9 @@ func checkConfiguration(t *testing.T, path string, drivers schemas) {
 }
 
 var (
-	variables = regexp.MustCompile(`\bvar\.([a-z_]+)`)
-	mounted   = regexp.MustCompile(`\bconfig *= *"([a-z]+)"`)
+	variables    = regexp.MustCompile(`\bvar\.([a-z_]+)`)
+	settingsCall = regexp.MustCompile(`\b(env|file)\("[^"]*"\)`)
+	mounted      = regexp.MustCompile(`\bconfig *= *"([a-z]+)"`)
 )
 
 // declaration adds what a block needs to be valid: the service around it, variables and configs.

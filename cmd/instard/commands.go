@@ -84,6 +84,9 @@ func tearDown(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := exportNodeOutbound(c, dir); err != nil {
+		return err
+	}
 	end := teardown.Run
 	if member, err := cluster.LoadRecord(dir); (member != nil || err != nil) && !c.Bool("shared") {
 		end = teardown.RunLocal

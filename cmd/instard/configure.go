@@ -79,7 +79,7 @@ func configure(c *cli.Context) (daemon.Config, error) {
 	if c.Bool("dev") {
 		config.Targets = daemon.DevTargets()
 	}
-	return config, nil
+	return config, exportOutbound(file, config.DataDir)
 }
 
 func membership(file *nodeconfig.Config) *daemon.Membership {

@@ -42,6 +42,9 @@ func stage(c *cli.Context) error {
 	if c.Args().Len() != 1 {
 		return usagef("expected one snapshot: a file, or its URL in a bucket")
 	}
+	if err := exportNodeOutbound(c, dir); err != nil {
+		return err
+	}
 	principal := "local"
 	if u, err := user.Current(); err == nil {
 		principal = "local:" + u.Username

@@ -14,6 +14,7 @@ import (
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/driverhost"
 	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
+	"github.com/instarhq/instar/core/platform/outbound"
 	"github.com/instarhq/instar/core/platform/pulse"
 	"github.com/instarhq/instar/core/state"
 )
@@ -37,6 +38,7 @@ func (d *Daemon) startDrivers(ctx context.Context) (err error) {
 	}
 	config := d.dir.Host(&record)
 	config.AutoLock, config.Observer, config.Logger = d.cfg.AutoLock, d.telemetry, d.log
+	config.Outbound = outbound.Fingerprint()
 	config.Published = func() (all []core.Driver) {
 		for _, driver := range state.Drivers.All(d.state.View()) {
 			all = append(all, driver)

@@ -67,7 +67,8 @@ func explain(err error) error {
 			for errors.Unwrap(cause) != nil { // the outer errors have addresses that change
 				cause = errors.Unwrap(cause)
 			}
-			return sdk.Unavailable(0, "%s: AWS is unreachable: %w", action, cause)
+			return sdk.Unavailable(0, "%s: AWS is unreachable: %w; behind a proxy, check the node's outbound block",
+				action, cause)
 		}
 		return sdk.Unavailable(0, "%s has failed; check the target's region and credentials: %w", action, op.Err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/identity/sso"
 	"github.com/instarhq/instar/core/platform/nodesettings"
+	"github.com/instarhq/instar/core/platform/outbound"
 	"github.com/instarhq/instar/core/spec"
 )
 
@@ -46,8 +47,9 @@ type Config struct {
 	ACME            ACME     // where certificates of routes come from
 	Targets         []Target // in the order of the file
 
-	Drills Drills
-	Pins   []nodesettings.Pin
+	Outbound outbound.Settings
+	Drills   Drills
+	Pins     []nodesettings.Pin
 
 	SSO              *sso.Config // nil: no single sign-on
 	Certificate, Key string      // files for browsers at the API address

@@ -172,7 +172,7 @@ func (c *Config) decode(body hcl.Body) hcl.Diagnostics {
 	diags := slices.Concat(c.checkPaths(body), c.checkACME(body), c.decodeSSO(r.SSO), c.decodeReserved(&r),
 		c.decodeCopies(r.Volumes), c.decodeDNS(r.ACME), c.decodeOutput(r.Output), c.decodeDrills(r.Drills))
 	diags = slices.Concat(diags, c.decodeMember(body, &r), c.decodeMaintenance(body, &r), c.decodeDerive(r.Derive),
-		c.decodePins(r.Drivers))
+		c.decodePins(r.Drivers), c.decodeOutbound(r.Outbound))
 	seen := map[string]hcl.Range{}
 	for _, group := range []struct {
 		kind    core.DriverKind

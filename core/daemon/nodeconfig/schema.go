@@ -29,6 +29,9 @@ type root struct {
 	Member *clusterBlock `hcl:"cluster,block"`
 	// Where the node serves [the API](api.md) and the console.
 	API *apiBlock `hcl:"api,block"`
+	// [The proxy and the CA](../operation/proxy.md) with which instard, its drivers and its programs reach servers outside
+	// the cluster.
+	Outbound *outboundBlock `hcl:"outbound,block"`
 	// [Single sign-on](../operation/sign-in.md) with OpenID Connect. Every voter needs the same block.
 	SSO *ssoBlock `hcl:"sso,block"`
 	// [Metrics of instard](../operation/observability.md) for Prometheus.
@@ -111,6 +114,17 @@ type apiBlock struct {
 	// The limit for all [uploads](../services/artifacts.md#uploads) together, in bytes. 0 refuses them. Without it, it is
 	// 10 GiB.
 	MaxUploadBytes *int64 `hcl:"max_upload_bytes,optional"`
+}
+
+type outboundBlock struct {
+	// The URL of the proxy for HTTP and HTTPS, such as `"http://USER:PASSWORD@proxy.example.com:3128"`. Without it,
+	// instard reads the environment variables `HTTPS_PROXY` and `HTTP_PROXY`.
+	Proxy string `hcl:"proxy,optional"`
+	// Hosts, domains and networks that the node reaches directly, besides those in `NO_PROXY`, for example
+	// `[".example.com", "10.0.0.0/8"]`. A network matches only URLs with an IP address.
+	NoProxy []string `hcl:"no_proxy,optional"`
+	// The text of certificates in PEM, which the node trusts besides those of its system.
+	CA string `hcl:"ca,optional"`
 }
 
 type ssoBlock struct {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/nodesettings"
+	"github.com/instarhq/instar/core/platform/outbound"
 	"github.com/instarhq/instar/sdk/textfile"
 )
 
@@ -133,7 +134,7 @@ func (a *Authority) describeError(err error) string {
 	}
 	var request *url.Error
 	if errors.As(err, &request) {
-		return fmt.Sprintf("%s cannot be reached: %s", a.displayName(), request.Err)
+		return fmt.Sprintf("%s cannot be reached: %s%s", a.displayName(), request.Err, outbound.Advice(request.Error()))
 	}
 	return strings.ReplaceAll(err.Error(), a.Directory, a.publicURL())
 }

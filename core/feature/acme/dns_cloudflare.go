@@ -11,6 +11,7 @@ import (
 	"github.com/libdns/libdns"
 	"github.com/miekg/dns"
 
+	"github.com/instarhq/instar/core/platform/outbound"
 	"github.com/instarhq/instar/sdk/textfile"
 )
 
@@ -51,7 +52,7 @@ func (r *challengeRecord) changeAtCloudflare(ctx context.Context, add bool) erro
 			return fmt.Errorf("api.cloudflare.com: %w; the token in %s needs the permissions Zone:Read and DNS:Edit",
 				err, r.KeyFile)
 		case !strings.HasPrefix(err.Error(), "expected 1 zone, got 0"):
-			return fmt.Errorf("api.cloudflare.com: %w", err)
+			return fmt.Errorf("api.cloudflare.com: %w", outbound.Explain(err))
 		}
 	}
 	return fmt.Errorf("the token in %s sees no zone with this name at Cloudflare", r.KeyFile)

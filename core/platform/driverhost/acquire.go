@@ -30,10 +30,12 @@ type launched struct {
 	launch.State
 	Path   string      `json:"path"`
 	Digest core.Digest `json:"digest"`
+
+	Outbound string `json:"outbound,omitempty"` // Config.Outbound at its launch
 }
 
 func (s *session) launched() *launched {
-	return &launched{State: s.proc.State(), Path: s.path, Digest: s.digest}
+	return &launched{State: s.proc.State(), Path: s.path, Digest: s.digest, Outbound: s.outbound}
 }
 
 func (t *target) recordPath() string { return filepath.Join(t.dir, "process.json") }
@@ -132,6 +134,7 @@ func (t *target) attach(daemon context.Context, l *launched) *session {
 		var s *session
 		s, err = newSession(ctx, t, proc, l.Path, l.Digest)
 		if err == nil {
+			s.outbound = l.Outbound
 			t.log.Info("attached to the running driver", "pid", l.PID)
 			return s
 		}
@@ -225,6 +228,7 @@ func (t *target) launchImage(ctx context.Context, img image) (*session, error) {
 		defer cancel()
 		return nil, errors.Join(fmt.Errorf("%s: %w", filepath.Base(img.path), err), proc.Stop(end), os.RemoveAll(dir))
 	}
+	s.outbound = t.host.cfg.Outbound
 	t.count(&t.launches)
 	t.log.Info("launched", "pid", proc.State().PID, "version", s.desc.Version, "digest", img.digest.Short())
 	return s, nil

@@ -107,12 +107,13 @@ func (t *target) send(ctx context.Context, s *session, config json.RawMessage) e
 
 // replaceUnfit replaces a process that cannot take the desired configuration, if another binary is installed. It does
 // not wait for the next check of the binary, because the target would be unhealthy until then. A pin and a
-// configuration take effect together, too. Its results are those of upgraded.
+// configuration take effect together, too, and so does a new proxy. Its results are those of upgraded.
 func (t *target) replaceUnfit(ctx context.Context, s *session) (*session, error) {
 	config, _ := t.wanted()
 	fitted, unknown := t.fit(ctx, s, config)
 	fits := len(unknown) == 0 && description.Check(s.desc.Target, fitted) == nil
-	if fits && !t.isPinned() {
+	needsRestart := t.hasOldOutbound(s) && s.digest == t.binary() // otherwise its upgrade brings the proxy
+	if fits && !t.isPinned() && !needsRestart {
 		return s, nil
 	}
 	return t.upgraded(ctx, s)

@@ -38,6 +38,9 @@ type Config struct {
 	Settings nodesettings.Dir
 	// TrustedDir has binaries that need no entry in the lock file; empty: none.
 	TrustedDir string
+	// Outbound identifies the proxy and the CAs that new processes inherit. A process that was launched with others is
+	// replaced; empty: it stays.
+	Outbound string
 	// Published returns the drivers of all nodes; nil: none.
 	Published func() []core.Driver `json:"-"`
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/nodesettings"
+	"github.com/instarhq/instar/core/platform/outbound"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/setting"
 )
@@ -24,7 +25,8 @@ import (
 func (t *target) noteSecrets(s *session, config json.RawMessage) {
 	configs := []json.RawMessage{config}
 	if t.secrets == nil {
-		t.secrets = nodesettings.Values{}
+		proxy, _ := json.Marshal(outbound.Proxy()) // a text; the driver inherits it
+		t.secrets = nodesettings.Values{"outbound.proxy": {Name: "proxy", JSON: proxy}}
 		accepted, _ := os.ReadFile(filepath.Join(t.dir, acceptedFile)) // a new target has none
 		configs = append(configs, accepted)
 	}
@@ -73,16 +75,20 @@ func (t *target) scrubAnswer(ctx context.Context, text string) string {
 	return t.nameInHints(strings.Join(parts, dir))
 }
 
-// scrubError is scrub for the error of a call.
+// scrubError is scrub for the error of a call. It also names the node's proxy or CA, of which drivers know nothing.
 func (t *target) scrubError(ctx context.Context, err error) error {
-	if err == nil || t.scrubAnswer(ctx, err.Error()) == err.Error() {
+	if err == nil {
+		return nil
+	}
+	advice := outbound.Advice(err.Error())
+	if advice == "" && t.scrubAnswer(ctx, err.Error()) == err.Error() {
 		return err
 	}
 
 	typed := &sdk.Error{Code: sdk.CodeInternal, Message: err.Error()}
 	errors.As(err, &typed)
 	clean := &sdk.Error{
-		Code: typed.Code, Message: t.scrubAnswer(ctx, typed.Message), Attribute: typed.Attribute,
+		Code: typed.Code, Message: t.scrubAnswer(ctx, typed.Message) + advice, Attribute: typed.Attribute,
 		RetryAfter: typed.RetryAfter,
 	}
 
@@ -101,8 +107,9 @@ var explanations = []string{
 	sdk.UnsupportedScan, sdk.UnsupportedLocks, sdk.UnsupportedProjects, sdk.UnsupportedUsage, sdk.UnsupportedSecrets,
 }
 
-// scrubHealth leaves the reason to setStatus, which also gets reasons from elsewhere.
+// scrubHealth leaves the masking of the reason to setStatus, which also gets reasons from elsewhere.
 func (t *target) scrubHealth(health sdk.Health) sdk.Health {
+	health.Reason += outbound.Advice(health.Reason)
 	health.Attributes = maps.Clone(health.Attributes)
 	for _, name := range explanations {
 		if text := health.Attributes[name]; text != "" {

@@ -26,6 +26,8 @@ type session struct {
 	up     time.Time   // time of the configuration
 	public core.Driver // desc in the form for other nodes
 
+	outbound string // Config.Outbound at the launch
+
 	ctx    context.Context // ends with the session and all its streams
 	cancel context.CancelFunc
 	calls  sync.WaitGroup // running calls; Add requires target.mu and the current session

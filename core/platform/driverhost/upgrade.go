@@ -22,9 +22,9 @@ type upgradePlan struct {
 	crashes int       // number of consecutive crashes soon after a start
 }
 
-// upgraded replaces the process if the binary on disk has changed, and returns the current session. If the new binary
-// is not accepted or does not work, the old process continues or is started again, and the target's status has the
-// reason. An error means that there is no process.
+// upgraded replaces the process if the binary on disk, the proxy or the CAs have changed, and returns the current
+// session. If the new binary is not accepted or does not work, the old process continues or is started again, and the
+// target's status has the reason. An error means that there is no process.
 func (t *target) upgraded(ctx context.Context, s *session) (*session, error) {
 	img, err := t.host.locate(t.key.kind, t.key.driver)
 	if err != nil {
@@ -33,7 +33,7 @@ func (t *target) upgraded(ctx context.Context, s *session) (*session, error) {
 		}
 		return s, nil // a missing binary is being installed now, or the next launch reports it
 	}
-	if img.digest == s.digest {
+	if img.digest == s.digest && !t.hasOldOutbound(s) {
 		t.setOutdated("")
 		t.settle(s)
 		return s, nil
@@ -58,6 +58,10 @@ func (t *target) upgraded(ctx context.Context, s *session) (*session, error) {
 		wait *= 10 // every attempt interrupts the calls of the driver
 	}
 	t.upgrade.next = time.Now().Add(wait)
+	if img.digest == s.digest && next != nil {
+		t.setOutdated("the driver cannot restart with the node's new proxy or CA: " + sentence(err))
+		return next, nil
+	}
 	t.log.Error("the driver's binary has changed, and cannot take over", "error", t.scrub(sentence(err)),
 		"next_attempt", wait)
 	if next == nil {
@@ -67,6 +71,12 @@ func (t *target) upgraded(ctx context.Context, s *session) (*session, error) {
 		next.desc.Version, next.digest.Short(), img.digest.Short(), strings.TrimSuffix(sentence(err), "."),
 		t.rollbackHint(img.path)))
 	return next, nil
+}
+
+// hasOldOutbound reports whether a process has another proxy or other CAs than the daemon. It has read them at its
+// start, so only a new process follows.
+func (t *target) hasOldOutbound(s *session) bool {
+	return t.host.cfg.Outbound != "" && s.outbound != t.host.cfg.Outbound
 }
 
 // hasGivenUp reports whether this daemon tries the new binary no more. Each crash of a data plane costs requests.
@@ -90,8 +100,10 @@ func (t *target) replace(ctx context.Context, old *session, img image) (*session
 	if err := t.host.checkAccepted(t.key.kind, t.key.driver, img); err != nil {
 		return old, err
 	}
-	if err := t.keepBinary(old); err != nil {
-		return old, fmt.Errorf("keeping the old binary for the case that the new one fails: %w", err)
+	if img.digest != old.digest {
+		if err := t.keepBinary(old); err != nil {
+			return old, fmt.Errorf("keeping the old binary for the case that the new one fails: %w", err)
+		}
 	}
 	next, err := t.launchImage(ctx, img)
 	if err != nil {

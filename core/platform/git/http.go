@@ -15,6 +15,8 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/protocol/packp"
 	"github.com/go-git/go-git/v5/plumbing/transport"
 	githttp "github.com/go-git/go-git/v5/plumbing/transport/http"
+
+	"github.com/instarhq/instar/core/platform/outbound"
 )
 
 const (
@@ -101,11 +103,15 @@ func checkResponse(response *http.Response) error {
 
 // explain shortens an error of a connection, and adds a remedy if there is one.
 func explain(err error) error {
+	advice := ""
 	if request, is := errors.AsType[*url.Error](err); is {
-		err = request.Err
+		err, advice = request.Err, outbound.Advice(request.Error())
 	}
 	if errors.As(err, &x509.UnknownAuthorityError{}) {
-		return fmt.Errorf("%w: declare the server's certificate authority with ca", err)
+		return fmt.Errorf("%w: declare the server's certificate authority with ca%s", err, advice)
+	}
+	if advice != "" {
+		return fmt.Errorf("%w%s", err, advice)
 	}
 	if errors.Is(err, transport.ErrEmptyRemoteRepository) || errors.Is(err, packp.ErrEmptyAdvRefs) {
 		return errors.New("the repository is empty: push the branch")

@@ -15,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/outbound"
 )
 
 var (
@@ -124,13 +125,14 @@ func (r *Repository) explain(command string, said *messages, exit error) error {
 		short = append(short, fmt.Sprintf("%.*s", maxLine, r.hideSecrets(line)))
 	}
 	text := cmp.Or(strings.Join(short, "; "), exit.Error())
+	advice := outbound.Advice(strings.Join(said.lines, "\n"))
 	switch {
 	case strings.Contains(text, "wrong password"):
 		return core.Errorf(core.CodeInvalid, "%w for the repository %s", ErrWrongPassword, Redact(r.Address))
 	case strings.Contains(text, noConfig):
 		cause, _, _ := strings.Cut(text, noConfigEnd)
 		return core.Errorf(core.CodeInvalid, "%w at %s: %s", ErrNoRepository, Redact(r.Address),
-			strings.TrimRight(cause, "; ")).
+			strings.TrimRight(cause, "; ")+advice).
 			WithHint("check the address and the credentials; a directory must be the same on all nodes, as with NFS")
 	case strings.Contains(text, "unable to start the sftp session"): // restic may exit before it prints the words of ssh
 		return core.Errorf(core.CodeConflict, "restic %s: %s", command, text).
@@ -140,9 +142,25 @@ func (r *Repository) explain(command string, said *messages, exit error) error {
 			WithHint("if that process has ended, its lock expires after 30 minutes")
 	}
 	if cause, hint := findCause(short); command == "restore" && cause != "" {
-		return core.Errorf(core.CodeConflict, "restic %s: %s", command, cause).WithHint("%s", hint)
+		return core.Errorf(core.CodeConflict, "restic %s: %s", command, cause+advice).WithHint("%s", hint)
 	}
-	return core.Errorf(core.CodeConflict, "restic %s: %s", command, text)
+	return core.Errorf(core.CodeConflict, "restic %s: %s", command, text+advice)
+}
+
+// explainEnd adds a missing proxy or CA to the reason for which a caller has given up. restic 0.18 would retry such a
+// failure for 15 minutes, so it never becomes the result of the run.
+func (r *Repository) explainEnd(reason error, said *messages) error {
+	end, isOwn := core.AsError(reason)
+	if !isOwn {
+		return reason
+	}
+
+	for _, line := range said.lines {
+		if advice := outbound.Advice(line); advice != "" {
+			return core.Errorf(end.Code, "%w: %.*s%s", reason, maxLine, r.hideSecrets(line), advice).WithHint("%s", end.Hint)
+		}
+	}
+	return reason
 }
 
 // fetchCauses are the usual reasons why a fetch fails. restic repeats them for each file.

@@ -91,7 +91,7 @@ func (r *Repository) run(ctx context.Context, c call) error {
 	err = runAsChild(cmd)
 	switch {
 	case ctx.Err() != nil:
-		return context.Cause(ctx)
+		return r.explainEnd(context.Cause(ctx), &said)
 	case c.allowsVanished && cmd.ProcessState.ExitCode() == exitIncomplete && said.vanished > 0 && said.unreadable == 0:
 	case err != nil:
 		return r.blameProgram(ctx, r.explain(c.args[0], &said, err))

@@ -39,7 +39,7 @@ var subjects = []subject{
 	{"core/node/shutdown/", "e2e/cluster/shutdown* e2e/cluster"},
 	{
 		"core/node/settings/ core/platform/nodesettings/ core/daemon/nodeconfig/ cmd/internal/trial/ " +
-			"cmd/instar/internal/cluster/setup/",
+			"cmd/instar/internal/cluster/setup/ core/platform/outbound/",
 		"e2e/*/settings* e2e/cluster/cluster_up e2e/drivers/vendor* e2e/cluster/wrong_address",
 	},
 

@@ -41,10 +41,17 @@ func (t *target) explainRegistry(ref reference.Named, err error) error {
 	case http.StatusTooManyRequests:
 		return sdk.Unavailable(retryAfter, "%w; %s", err, registry.LimitAdvice(reference.Domain(ref), loginHint))
 	case http.StatusServiceUnavailable:
+		if noWayOutRE.MatchString(err.Error()) {
+			return sdk.Unavailable(retryAfter, "%w; the engine does not read the node's outbound block, "+
+				"so set a proxy, a mirror or a CA in the engine's own configuration", err)
+		}
 		return sdk.Unavailable(retryAfter, "%w", err)
 	}
 	return err
 }
+
+// noWayOutRE matches the errors of an engine that lacks the proxy or the CA of its network.
+var noWayOutRE = regexp.MustCompile(`dial tcp|unknown authority|while waiting for connection|Proxy Authentication`)
 
 // errDenied means that a registry has answered with 401 or 403.
 var errDenied = errors.New("the registry denies access")

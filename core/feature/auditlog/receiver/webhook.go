@@ -16,6 +16,7 @@ import (
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/outbound"
 )
 
 // webhook posts each delivery: records as a JSON array, a tree head as it is. An answer with status 2xx confirms it.
@@ -185,17 +186,18 @@ func hostOf(address string) string {
 func unreachable(address string, err error) error {
 	var broken *net.OpError
 	var slow net.Error
+	advice := outbound.Advice(err.Error())
 	switch {
 	case errors.Is(err, context.Canceled):
 		return err
 	case errors.As(err, &slow) && slow.Timeout():
-		return core.Errorf(core.CodeUnavailable, "%s does not answer", hostOf(address))
+		return core.Errorf(core.CodeUnavailable, "%s does not answer%s", hostOf(address), advice)
 	case errors.As(err, &broken):
-		return core.Errorf(core.CodeUnavailable, "%s: %w", hostOf(address), broken.Err)
+		return core.Errorf(core.CodeUnavailable, "%s: %w%s", hostOf(address), broken.Err, advice)
 	}
 	var wrapped *url.Error
 	if errors.As(err, &wrapped) {
 		err = wrapped.Err
 	}
-	return core.Errorf(core.CodeUnavailable, "%s: %w", hostOf(address), err)
+	return core.Errorf(core.CodeUnavailable, "%s: %w%s", hostOf(address), err, advice)
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/outbound"
 )
 
 const (
@@ -120,11 +121,12 @@ func unreachable(ctx context.Context, location string, err error) error {
 	if cause := context.Cause(ctx); cause != nil {
 		err = cause
 	}
+	advice := outbound.Advice(err.Error())
 	var wrapped *url.Error
 	if errors.As(err, &wrapped) { // its text also contains the URL
 		err = wrapped.Err
 	}
-	return core.Errorf(core.CodeUnavailable, "%s cannot be read: %w", location, err)
+	return core.Errorf(core.CodeUnavailable, "%s cannot be read: %w%s", location, err, advice)
 }
 
 // counted resets a timer when data arrives, and stores a network error.

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/instarhq/instar/core/platform/outbound"
 )
 
 const (
@@ -35,7 +37,7 @@ func (r *Runner) run(ctx context.Context, args []string, in *input) (string, err
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
 
 	// The daemon's own environment may have credentials.
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + r.Dir}
+	cmd.Env = append(outbound.Environment(), "PATH="+os.Getenv("PATH"), "HOME="+r.Dir)
 	for name, value := range in.Env {
 		cmd.Env = append(cmd.Env, name+"="+value)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
 	"github.com/instarhq/instar/core/platform/nodesettings"
+	"github.com/instarhq/instar/core/platform/outbound"
 	"github.com/instarhq/instar/core/platform/systemd"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/durable"
@@ -107,9 +108,8 @@ func (r *Reporter) prepareCommand(dir string, patch *core.Patch, node *core.Patc
 	j := &job{
 		Command: r.Command, Timeout: core.Duration(r.Timeout), Boot: systemd.BootID(r.Root), Began: r.Now().UTC().Round(0),
 	}
-	for _, name := range []string{
-		"PATH", "HOME", "LANG", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "http_proxy", "https_proxy", "no_proxy",
-	} {
+	j.Env = outbound.Environment()
+	for _, name := range []string{"PATH", "HOME", "LANG"} {
 		if value := os.Getenv(name); value != "" {
 			j.Env = append(j.Env, name+"="+value)
 		}

@@ -12,6 +12,7 @@ import (
 	"gocloud.dev/gcerrors"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/outbound"
 )
 
 // refusal is an error response of a bucket's server.
@@ -113,11 +114,13 @@ func (b *Bucket) failed(what, name string, err error) error {
 		return core.Errorf(core.CodeDenied, "%s in %s: instard has no credentials", where, b.url).
 			WithHint("put AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in instard's environment, or give the machine a role")
 	}
-	return b.unreachable(where, err)
+	failure := b.unreachable(where, err)
+	failure.Message += outbound.Advice(err.Error())
+	return failure
 }
 
 // unreachable describes requests without a response.
-func (b *Bucket) unreachable(where string, err error) error {
+func (b *Bucket) unreachable(where string, err error) *core.Error {
 	var slow net.Error
 	if errors.Is(err, context.DeadlineExceeded) || (errors.As(err, &slow) && slow.Timeout()) {
 		return core.Errorf(core.CodeUnavailable, "%s in %s: the server does not answer", where, b.url).

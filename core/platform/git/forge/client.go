@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/outbound"
 )
 
 const (
@@ -76,7 +77,7 @@ func (c *Client) call(ctx context.Context, method, path string, fields map[strin
 	}
 	response, err := c.HTTP.Do(request)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, outbound.Explain(err)
 	}
 	defer response.Body.Close() //nolint:errcheck // read only
 	answer, err := io.ReadAll(io.LimitReader(response.Body, maxAnswerBytes))

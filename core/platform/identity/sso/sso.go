@@ -22,6 +22,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/identity"
+	"github.com/instarhq/instar/core/platform/outbound"
 	"github.com/instarhq/instar/sdk/textfile"
 )
 
@@ -121,7 +122,7 @@ func (p *Provider) discover(ctx context.Context) (*oidc.Provider, error) {
 		found, err = oidc.NewProvider(ctx, other.Discovered)
 	}
 	if err != nil {
-		return nil, core.Errorf(core.CodeUnavailable, "identity provider %s: %w", p.config.Issuer, err).
+		return nil, core.Errorf(core.CodeUnavailable, "identity provider %s: %w", p.config.Issuer, outbound.Explain(err)).
 			WithHint("check issuer and root in the sso block of the leader; tokens work without the provider")
 	}
 	p.discovered.Store(found)

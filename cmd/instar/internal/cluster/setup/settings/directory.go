@@ -91,7 +91,7 @@ func IsDirectory(argument string) bool {
 func (d *Directory) set(name string, text []byte) (err error) {
 	d.texts[name] = text
 	if name != stampsFile {
-		d.files[name], err = parse(filepath.Join(d.Path, name), text, withEnv)
+		d.files[name], err = parse(filepath.Join(d.Path, name), text, scopeOf(d.Path))
 	}
 	return err
 }

@@ -39,7 +39,7 @@ type Setting struct {
 
 	text     string     // of Value, in one spelling
 	list     []Settings // one for each block
-	fromEnv  bool       // so it is a credential
+	fromEnv  bool       // or from a file; so it counts as a credential
 	source   string     // the expression of a value that is fromEnv
 	from, to int        // the bytes of the value in its file
 }

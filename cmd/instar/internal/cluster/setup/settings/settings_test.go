@@ -182,3 +182,15 @@ func TestAFolderWithTheNameOfAMachineIsNoDirectoryOfSettings(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheDirectoryReadsFiles(t *testing.T) {
+	dir := directoryWith(t, map[string]string{allFile: `cluster = file("name.txt")`, "name.txt": "\ufeffa\r\n${b}\r\n"})
+	expectSame(t, must(must(Open(dir)).For(Node{Name: "n1"})), `cluster = "a\n$${b}"`)
+
+	if _, err := Parse("instard.hcl", fmt.Appendf(nil, "cluster = file(%q)", dir+"/name.txt")); err == nil {
+		t.Error("a machine's configuration has read a file of the operator")
+	}
+	if _, err := Open(directoryWith(t, map[string]string{allFile: `cluster = file("missing")`})); err == nil {
+		t.Error("a missing file is accepted")
+	}
+}

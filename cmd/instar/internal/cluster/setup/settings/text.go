@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -15,25 +16,48 @@ import (
 
 	"github.com/instarhq/instar/cmd/instar/internal/hclvalue"
 	"github.com/instarhq/instar/core/spec"
+	"github.com/instarhq/instar/sdk/textfile"
 )
 
 // listBlocks may be repeated with the same label, or their order matters. So a later file replaces all of them.
 var listBlocks = []string{"role", "dns"}
 
-var withEnv = &hcl.EvalContext{Functions: map[string]function.Function{
-	"env": function.New(&function.Spec{
+// scopeOf returns the functions for the files of a directory. Their results count as credentials.
+func scopeOf(dir string) *hcl.EvalContext {
+	readVariable := func(name string) (string, error) {
+		value := os.Getenv(name)
+		if value == "" {
+			return "", fmt.Errorf("the variable %s is not set", name)
+		}
+		return value, nil
+	}
+
+	readFile := func(name string) (string, error) {
+		if !filepath.IsAbs(name) {
+			name = filepath.Join(dir, name)
+		}
+		text, err := textfile.Read(name)
+
+		// A checkout with CRLF must give the nodes the same value.
+		return strings.TrimSpace(strings.ReplaceAll(string(text), "\r\n", "\n")), err
+	}
+
+	return &hcl.EvalContext{Functions: map[string]function.Function{
+		"env": textFunction(readVariable), "file": textFunction(readFile),
+	}}
+}
+
+func textFunction(read func(name string) (string, error)) function.Function {
+	return function.New(&function.Spec{
 		Params: []function.Parameter{{Name: "name", Type: cty.String}}, Type: function.StaticReturnType(cty.String),
 		Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
-			value := os.Getenv(args[0].AsString())
-			if value == "" {
-				return cty.NilVal, fmt.Errorf("the variable %s is not set", args[0].AsString())
-			}
-			return cty.StringVal(value), nil
+			text, err := read(args[0].AsString())
+			return cty.StringVal(text), err
 		},
-	}),
-}}
+	})
+}
 
-// Parse reads the configuration of a machine. That cannot call env, which would give it the variables of the operator.
+// Parse reads the configuration of a machine. That cannot call env or file, which would give it secrets of the operator.
 func Parse(name string, text []byte) (Settings, error) {
 	all, err := parse(name, text, nil)
 	return Settings{}.overlay(all), err

@@ -1,0 +1,58 @@
+package outbound
+
+import (
+	"fmt"
+	"net/netip"
+	"regexp"
+	"strings"
+
+	"github.com/instarhq/instar/sdk/kit/setting"
+)
+
+// Errors of drivers and of restic arrive as text. These programs are written in Go, so its wording is what they share.
+var (
+	failedRequest = regexp.MustCompile(`"https?://[^"]*": (.*)`)
+	// If a proxy refuses a tunnel, Go reports only the text of its status, such as "Forbidden". Go's own errors begin in
+	// lower case.
+	proxyFailure = regexp.MustCompile(`^(proxyconnect |socks connect |[A-Z][a-z])`)
+	noWayOut     = regexp.MustCompile(`^dial tcp(: lookup |.*network is unreachable)`)
+	failedDial   = regexp.MustCompile(`^dial tcp (\S+): `)
+	hasAdvice    = regexp.MustCompile(`outbound (block|\{)`)
+)
+
+// Advice returns an ending for the message of a failed HTTP request, with the setting that may mend it. It is empty if
+// none would, or if the message names the setting already.
+func Advice(message string) string {
+	request := failedRequest.FindStringSubmatch(message)
+	if request == nil || hasAdvice.MatchString(message) {
+		return ""
+	}
+
+	switch cause := request[1]; {
+	case strings.Contains(cause, "certificate signed by unknown authority"):
+		return "; if that is your company's CA, " + setting.Hint(`outbound { ca = file("/PATH/OF/CA.pem") }`)
+	case Proxy() != "" && proxyFailure.MatchString(cause):
+		return "; the proxy did not pass the request: check proxy and no_proxy in the node's outbound block, " +
+			"or HTTPS_PROXY of instard"
+	case Proxy() == "" && needsWayOut(cause):
+		return "; if the node needs a proxy, " + setting.InBlock("outbound", "proxy", "http://HOST:PORT")
+	}
+	return ""
+}
+
+// needsWayOut reports whether a connection has failed as it does on a machine without the internet.
+func needsWayOut(cause string) bool {
+	if noWayOut.MatchString(cause) {
+		return true
+	}
+
+	dial := failedDial.FindStringSubmatch(cause)
+	if dial == nil {
+		return false
+	}
+	server, err := netip.ParseAddrPort(dial[1])
+	return err == nil && server.Addr().IsGlobalUnicast() && !server.Addr().IsPrivate()
+}
+
+// Explain adds Advice to the error of an HTTP client.
+func Explain(err error) error { return fmt.Errorf("%w%s", err, Advice(err.Error())) }

@@ -1,0 +1,104 @@
+package outbound
+
+import (
+	"encoding/pem"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func certificate() string {
+	server := httptest.NewTLSServer(nil)
+	defer server.Close()
+	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))
+}
+
+func clearEnvironment(t *testing.T) {
+	t.Helper()
+	for _, name := range slices.Concat(proxyVariables, noProxyVariables, []string{bundleVariable, dirsVariable}) {
+		t.Setenv(name, "")
+	}
+}
+
+func TestCheck(t *testing.T) {
+	ca := certificate()
+	for _, c := range []struct {
+		settings Settings
+		blames   string
+	}{
+		{Settings{}, ""},
+		{Settings{Proxy: "http://u:sesame%23@[fd00::1]:3128/", NoProxy: []string{".a.test", "10.0.0.0/8"}}, ""},
+		{Settings{CA: "a comment\n" + ca + strings.ReplaceAll(ca, "\n", "\r\n")}, ""},
+		{Settings{Proxy: "proxy.test:3128"}, "outbound.proxy"},
+		{Settings{Proxy: "http://u:sesame#@proxy.test"}, "outbound.proxy"},
+		{Settings{Proxy: "http://u:12/sesame@proxy.test"}, "outbound.proxy"},
+		{Settings{NoProxy: []string{"https://a.test"}}, "outbound.no_proxy"},
+		{Settings{CA: "/etc/company.pem"}, "outbound.ca"},
+		{Settings{CA: ca + ca[:100]}, "outbound.ca"},
+		{Settings{CA: ca + strings.ReplaceAll(ca, "CERTIFICATE", "PRIVATE KEY")}, "PRIVATE KEY"},
+	} {
+		err := c.settings.Check()
+		if err == nil && c.blames == "" {
+			continue
+		}
+		if err == nil || c.blames == "" {
+			t.Fatalf("%+v: %v", c.settings, err)
+		}
+		if !strings.Contains(err.Error(), c.blames) || strings.Contains(err.Error(), "sesame") {
+			t.Errorf("%+v: %v", c.settings, err)
+		}
+	}
+}
+
+func TestExportAddsToTheEnvironment(t *testing.T) {
+	clearEnvironment(t)
+	system := filepath.Join(t.TempDir(), "system.pem")
+	if err := os.WriteFile(system, []byte("of the system"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv(bundleVariable, system)
+	t.Setenv("https_proxy", "http://old.test")
+	t.Setenv("no_proxy", "inherited.test")
+
+	before := Fingerprint()
+	if err := (Settings{}).Export(t.TempDir()); err != nil || Fingerprint() != before {
+		t.Fatalf("without settings, the environment is %q: %v", Environment(), err)
+	}
+
+	s := Settings{Proxy: "http://new.test", NoProxy: []string{"listed.test"}, CA: "of the company"}
+	if err := s.Export(filepath.Join(t.TempDir(), "new")); err != nil {
+		t.Fatal(err)
+	}
+	got := strings.Join(Environment(), "\n") + string(readBundle())
+	for _, want := range []string{"https_proxy=http://new.test", "listed.test,inherited.test", "of the system\n", s.CA} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%q is not in:\n%s", want, got)
+		}
+	}
+}
+
+func TestAdvice(t *testing.T) {
+	clearEnvironment(t)
+	const proxy = "http://proxy.test"
+	for _, c := range []struct{ proxy, cause, want string }{
+		{"", "tls: failed to verify certificate: x509: certificate signed by unknown authority", "{ ca = "},
+		{"", "dial tcp: lookup a.test on 10.0.0.1:53: no such host", "{ proxy = "},
+		{"", "dial tcp 192.0.2.1:443: i/o timeout", "{ proxy = "},
+		{"", "dial tcp 10.0.0.1:443: connect: network is unreachable", "{ proxy = "},
+		{"", "dial tcp 10.0.0.1:443: connect: connection refused", ""},
+		{"", "dial tcp [::1]:443: connect: connection refused", ""},
+		{proxy, "Proxy Authentication Required", "no_proxy"},
+		{proxy, "proxyconnect tcp: dial tcp 10.0.0.1:3128: i/o timeout", "no_proxy"},
+		{proxy, "EOF", ""},
+	} {
+		t.Setenv("HTTPS_PROXY", c.proxy)
+		message := `Get "https://a.test/": ` + c.cause
+		got := Advice(message)
+		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") || Advice(message+got) != "" {
+			t.Errorf("%s: the advice is %q, want %q once", c.cause, got, c.want)
+		}
+	}
+}
