@@ -26,7 +26,7 @@ func TestFetchedPackages(t *testing.T) {
 	failOn(t, err)
 	bootBare(servers...)
 	l, s := newLaptop(servers), servers[0]
-	startInternet(l, servers, s.Address()).publish("1.0.0")
+	startInternet(l, s.repository).publish("1.0.0")
 
 	const up = "instar cluster up -yes ops@n1"
 	l.fails(up, "-package FILE")

@@ -19,7 +19,8 @@ import (
 // a chat. All of them run on the laptop, whose network has no way out.
 type internet struct {
 	*laptop
-	repository, address string
+	repository string
+	mux        *http.ServeMux
 
 	mu   sync.Mutex
 	chat string
@@ -31,25 +32,48 @@ const pebbleConfig = `{"pebble": {
   "profiles": {"default": {"description": "one", "validityPeriod": 7776000}}
 }}`
 
-// startInternet lets the servers trust its certificate. For the authority, every name means the floating address.
-func startInternet(l *laptop, servers []*server, floating string) *internet {
-	n := &internet{laptop: l, repository: servers[0].repository, address: l.network.Address(lab.Clients)}
-	l.run(`openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout tls.key -out tls.pem \
-		-subj /CN=test -addext subjectAltName=IP:` + n.address + "; " + n.repository + "/packaging/new-key signing.key")
-	for _, s := range servers {
-		s.run("mkdir -p /etc/ssl/certs")
-		failOn(l.t, s.Copy(s.patiently(), l.dir+"/tls.pem", "/etc/ssl/certs/test.pem"))
-	}
-	l.env = append(l.env, "CURL_CA_BUNDLE="+l.dir+"/tls.pem", "SSL_CERT_FILE="+l.dir+"/tls.pem", "PEBBLE_VA_NOSLEEP=1",
-		"RELEASES=https://"+n.address, "CHAT=https://"+n.address+"/chat", "BACKUPS=rest:http://"+n.address+":8000/")
+const (
+	// outsideAddress is that of the servers. The machines have no route to it.
+	outsideAddress = "10.179.0.1"
+	proxyPassword  = "tangerine7"
+)
 
-	l.write("pebble.json", pebbleConfig)
-	n.start(n.tool("pebble-challtestsrv") + ` -defaultIPv6 "" -http01 "" -https01 "" -tlsalpn01 "" -doh "" ` +
-		"-dnsserver 127.0.0.1:8053 -defaultIPv4 " + floating)
-	n.start(n.tool("pebble") + " -config pebble.json -dnsserver 127.0.0.1:8053")
-	n.start("rclone serve restic --addr :8000 backups")
+// makeCertificates writes a private CA, and its certificate for the servers.
+const makeCertificates = `new='openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes'
+	$new -keyout company.key -out company.pem -subj /CN=company
+	$new -keyout tls.key -out tls.pem -subj /CN=server -CA company.pem -CAkey company.key \
+		-addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:mirror.example.com,IP:` + outsideAddress
+
+// startInternet serves releases, backups and the chat. Only the laptop trusts their CA.
+func startInternet(l *laptop, repository string) *internet {
+	n := &internet{laptop: l, repository: repository, mux: http.NewServeMux()}
+	l.run("ip address add " + outsideAddress + "/32 dev lo; " + repository + "/packaging/new-key signing.key")
+	l.run(makeCertificates)
+
+	const server = "https://" + outsideAddress
+	l.env = append(l.env, "CURL_CA_BUNDLE="+l.dir+"/company.pem", "SSL_CERT_FILE="+l.dir+"/company.pem",
+		"RELEASES="+server, "CHAT="+server+"/chat", "BACKUPS=rest:"+server+":8000/")
+
+	n.start("rclone serve restic --cert tls.pem --key tls.key --addr " + outsideAddress + ":8000 backups")
 	n.serve()
 	return n
+}
+
+// startAuthority runs pebble, for which every name means the floating address.
+func (n *internet) startAuthority(floating string) {
+	n.write("pebble.json", pebbleConfig)
+	n.start(n.tool("pebble-challtestsrv") + ` -defaultIPv6 "" -http01 "" -https01 "" -tlsalpn01 "" -doh "" ` +
+		"-dnsserver 127.0.0.1:8053 -defaultIPv4 " + floating)
+	n.start("env PEBBLE_VA_NOSLEEP=1 " + n.tool("pebble") + " -config pebble.json -dnsserver 127.0.0.1:8053")
+}
+
+// startProxy gives the machines a way out, with a password.
+func (n *internet) startProxy() {
+	address := n.network.Address(lab.Clients)
+	n.write("proxy.conf", fmt.Sprintf("Listen %s\nPort 3128\nBasicAuth instar %s\nLogFile %q\nLogLevel Connect\n",
+		address, proxyPassword, n.dir+"/proxy.log"))
+	n.start("tinyproxy -d -c proxy.conf")
+	n.env = append(n.env, "PROXY=http://instar:"+proxyPassword+"@"+address+":3128")
 }
 
 func (n *internet) tool(name string) string {
@@ -68,27 +92,26 @@ func (n *internet) start(line string) {
 }
 
 func (n *internet) serve() {
-	mux := http.NewServeMux()
-	mux.Handle("/", http.FileServer(http.Dir(n.dir+"/www")))
-	mux.HandleFunc("POST /chat", func(_ http.ResponseWriter, r *http.Request) {
+	n.mux.Handle("/", http.FileServer(http.Dir(n.dir+"/www")))
+	n.mux.HandleFunc("POST /chat", func(_ http.ResponseWriter, r *http.Request) {
 		text, _ := io.ReadAll(r.Body) // the test misses a message that is cut
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		n.chat += string(text) + "\n"
 	})
 
-	listener, err := n.network.Listen(n.t.Context(), lab.Clients, "tcp", n.address+":443")
+	listener, err := n.network.Listen(n.t.Context(), lab.Clients, "tcp", outsideAddress+":443")
 	failOn(n.t, err)
-	web := &http.Server{Handler: mux, ReadHeaderTimeout: time.Minute}
+	web := &http.Server{Handler: n.mux, ReadHeaderTimeout: time.Minute}
 	go func() { _ = web.ServeTLS(listener, n.dir+"/tls.pem", n.dir+"/tls.key") }() // until Close
 	n.t.Cleanup(func() { _ = web.Close() })
 }
 
 // publish serves the working tree as a version, in place of the former one.
 func (n *internet) publish(version string) {
-	www := n.dir + "/www"
+	www, key := n.dir+"/www", n.dir+"/signing.key"
 	failOn(n.t, os.RemoveAll(www))
-	failOn(n.t, host.BuildDist(n.t.Context(), n.repository, version, "https://"+n.address, n.dir+"/signing.key", www))
+	failOn(n.t, host.BuildDist(n.t.Context(), n.repository, version, "https://"+outsideAddress, key, www))
 }
 
 func (n *internet) checkChat(text string) error {

@@ -37,10 +37,12 @@ func newLaptop(servers []*server) *laptop {
 	for _, s := range servers {
 		config += fmt.Sprintf("Host %s\n  HostName %s\n", s.Name(), s.Address())
 	}
-	ssh, err := exec.LookPath("ssh")
-	failOn(l.t, err)
 	l.write("ssh_config", config)
-	l.write("ssh", fmt.Sprintf("#!/bin/sh\nexec %s -F %s/ssh_config \"$@\"\n", ssh, l.dir))
+	for _, name := range []string{"ssh", "scp"} {
+		program, err := exec.LookPath(name)
+		failOn(l.t, err)
+		l.write(name, fmt.Sprintf("#!/bin/sh\nexec %s -F %s/ssh_config \"$@\"\n", program, l.dir))
+	}
 	l.run(fmt.Sprintf(`ln -s %s instar.deb; cp %s web
 		dpkg-deb --fsys-tarfile instar.deb | tar -x --strip-components 3 ./usr/bin/instar`, s.current, s.clerk))
 	return l
@@ -55,7 +57,8 @@ func (l *laptop) command(script string) *exec.Cmd {
 	args := l.network.WrapClient([]string{"sh", "-ec", script})
 	cmd := exec.CommandContext(l.t.Context(), args[0], args[1:]...)
 	cmd.Dir = l.dir
-	cmd.Env = []string{"HOME=" + l.dir, "TMPDIR=" + os.TempDir(), "PATH=" + l.dir + ":" + os.Getenv("PATH")}
+	path := l.dir + ":" + l.dir + "/.local/bin:" + os.Getenv("PATH")
+	cmd.Env = []string{"HOME=" + l.dir, "TMPDIR=" + os.TempDir(), "PATH=" + path}
 	cmd.Env = append(cmd.Env, l.env...)
 	return cmd
 }

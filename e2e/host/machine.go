@@ -25,6 +25,7 @@ type Machine struct {
 	number int
 	image  Image
 	dir    string
+	cards  []string      // their addresses
 	root   *os.File      // the root disk
 	off    chan struct{} // is closed while the kernel does not run
 
@@ -39,10 +40,7 @@ func New(ctx context.Context, l *lab.Lab, number int, image Image, dir string) (
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, err
 	}
-	// The kernel takes over the address of the lab's host. After a second boot, it would drop unsegmented frames.
-	const bridge = `ip address flush eth0 && ip tuntap add tap0 mode tap && ip link add br0 type bridge &&
-		ip link set eth0 master br0 && ip link set tap0 master br0 gso_max_segs 1 up && ip link set br0 up`
-	if err := run(ctx, l.Wrap(number, []string{"sh", "-c", bridge})...); err != nil {
+	if err := m.addCard(ctx, m.Address()); err != nil {
 		return nil, err
 	}
 	processor, err := nextProcessor()
@@ -55,6 +53,21 @@ func New(ctx context.Context, l *lab.Lab, number int, image Image, dir string) (
 	}
 	m.root, m.processor = root, processor
 	return m, run(ctx, "mkfs.ext4", "-q", m.file("data.img"), "1G")
+}
+
+// addCard connects the kernel to the next card of the lab's host, whose address it takes over.
+func (m *Machine) addCard(ctx context.Context, address string) error {
+	// After a second boot, the kernel would drop unsegmented frames.
+	const bridge = `ip address flush eth$0 && ip tuntap add tap$0 mode tap && ip link add br$0 type bridge &&
+		ip link set eth$0 master br$0 && ip link set tap$0 master br$0 gso_max_segs 1 up && ip link set br$0 up`
+	card := strconv.Itoa(len(m.cards))
+	m.cards = append(m.cards, address)
+	return run(ctx, m.lab.Wrap(m.number, []string{"sh", "-c", bridge, card})...)
+}
+
+// AddPrivateCard gives the next boot a second card, in the private network that the lab must have.
+func (m *Machine) AddPrivateCard(ctx context.Context) error {
+	return m.addCard(ctx, m.lab.PrivateAddress(m.number))
 }
 
 // Name is the host name.
@@ -106,9 +119,12 @@ func (m *Machine) kernel(withData bool) []string {
 	args := []string{
 		m.image.file("linux.uml"), "mem=2048M", "umid=uml", "uml_dir=" + m.dir,
 		"ubda=" + pathOf(m.root), "root=/dev/ubda", "rw",
-		fmt.Sprintf("vec0:transport=tap,ifname=tap0,mac=02:00:00:00:00:%02x", m.number),
 		"con=null", "con0=null,fd:1", "ssl=null", "loglevel=3", "systemd.show_status=yes", "systemd.log_color=no",
-		"systemd.hostname=" + m.Name(), "ip=" + m.Address() + ":::255.255.255.0::vec0:none",
+		"systemd.hostname=" + m.Name(),
+	}
+	for i, address := range m.cards {
+		args = append(args, fmt.Sprintf("vec%d:transport=tap,ifname=tap%d,mac=02:00:00:00:%02x:%02x", i, i, i, m.number),
+			fmt.Sprintf("ip=%s:::255.255.255.0::vec%d:none", address, i))
 	}
 	if withData {
 		args = append(args, "ubdb="+m.file("data.img"))

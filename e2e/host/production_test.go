@@ -1,104 +1,218 @@
 package host_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/instarhq/instar/e2e/host"
 	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
-var (
-	pageFile    = regexp.MustCompile("(?s)```\\w+\n# (\\S+)\n(.*?)```")
-	pageCommand = regexp.MustCompile("(?m)^\\$ (.*)\n((?:[^$`].*\n)*)")
-)
+// room is a company's machine room. Its machines have two cards, sudo with a password, and a proxy as their only way
+// out. They do not trust the CA of the servers behind it.
+type room struct {
+	*internet
+	servers  []*server
+	floating string
+}
 
-// TestProduction runs the commands of docs/start/production.md as they stand, and compares their output with the page.
-// Then it pulls the plug of the machine that has the address.
+// TestProduction runs the commands of docs/start/production.md and docs/operation/proxy.md as they stand, and compares
+// their output with the pages. Then it pulls the plugs of the machines that have the login and the address.
 func TestProduction(t *testing.T) {
 	soak.Only(t, soak.Host)
 	t.Parallel()
+	r := newRoom(t)
+	first := r.servers[0]
+
+	steps := r.openPage("start/production.md")
+	if len(steps) > 10 {
+		t.Errorf("the page has %d commands", len(steps))
+	}
+	for _, s := range steps {
+		switch {
+		case strings.HasPrefix(s.command, "instar cluster up"):
+			r.mistypePassword(s.command)
+			r.follow(s)
+			r.useProxy()
+		case strings.HasPrefix(s.command, "instar apply"):
+			r.follow(s)
+			first.await("the shop by HTTPS", r.visit)
+		default:
+			r.follow(s)
+		}
+	}
+
+	first.expect("the shop has its secret", `docker inspect $(docker ps -q) | grep -q PAYMENT_KEY=sesame`)
+	r.fails("curl -sS --connect-timeout 3 telnet://"+first.Address()+":4748", "(28)") // the firewall drops it
+	r.changeProxyUnderLoad()
+	r.expectNoLeaks()
+
+	hadAddress := r.holder() == first
+	r.loseLoginInApply()
+	if !hadAddress {
+		r.loseHolder()
+	}
+}
+
+func newRoom(t *testing.T) *room {
+	t.Helper()
 	servers := newServers(t, host.Debian13, 3)
+	l := newLaptop(servers)
+	r := &room{internet: startInternet(l, servers[0].repository), servers: servers, floating: l.network.Address(100)}
+	r.startAuthority(r.floating)
+	r.startProxy()
+	r.publish("1.0.0")
+
+	// The laptop has Docker, a project, and no client.
+	r.env = append(r.env, "DOCKER_HOST="+startEngine(t).Endpoint, "INSTAR_INSTALL_DIR="+r.dir)
+	r.run("rm instar; mkdir shop; echo sesame >payment.key; echo a-long-password >backup.password")
+	failOn(t, node.BuildPackage(t.Context(), r.repository, "./examples/shop", r.dir+"/shop/shop"))
+	r.write("shop/Dockerfile", "FROM scratch\nCOPY shop /\nCMD [\"/shop\", \"-listen\", \":8080\"]\n")
+
+	failOn(t, r.network.AddPrivateNetwork(t.Context()))
+	for _, s := range servers {
+		failOn(t, s.AddPrivateCard(t.Context()))
+	}
 	bootBare(servers...)
 	for _, s := range servers {
 		s.run("systemctl enable --now docker") // as its installation would; the image has the package already
+		s.requirePassword()
 	}
-	l := newLaptop(servers)
-	floating := l.network.Address(100)
-	outside := startInternet(l, servers, floating)
-	outside.publish("1.0.0")
+	return r
+}
 
-	page, err := os.ReadFile(filepath.Join(outside.repository, "docs/start/production.md"))
+func startEngine(t *testing.T) *dockertest.Engine {
+	t.Helper()
+	engine, err := dockertest.Start(t.Context())
 	failOn(t, err)
-	outside.writeProject(string(page))
-	commands := pageCommand.FindAllStringSubmatch(string(page), -1)
-	if len(commands) > 10 {
-		t.Errorf("the page has %d commands", len(commands))
+	t.Cleanup(func() { failOn(t, engine.Stop()) })
+	return engine
+}
+
+func (r *room) visit() error {
+	out, err := r.command(`[ -s root.pem ] || curl -fsS $RELEASES:15000/roots/0 >root.pem
+		curl -fsSm 30 --cacert root.pem --resolve shop.example.com:443:` + r.floating +
+		" https://shop.example.com/api/products").CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "Enamel mug") {
+		return fmt.Errorf("the customer gets %q", out)
+	}
+	return nil
+}
+
+func (r *room) mistypePassword(command string) {
+	if _, err := r.runAtTerminal(command, "mistyped"); err == nil {
+		r.t.Error("a wrong password is accepted")
 	}
 
-	visit := func() error {
-		out, err := l.command(`curl -fsS $RELEASES:15000/roots/0 >root.pem; curl -fsSm 5 --cacert root.pem ` +
-			"--resolve shop.example.com:443:" + floating + " https://shop.example.com/api/products").CombinedOutput()
-		if err != nil || !strings.Contains(string(out), "Enamel mug") {
-			return fmt.Errorf("the customer gets %q", out)
-		}
-		return nil
+	attempts := 0
+	for _, s := range r.servers {
+		s.expect("nothing is installed", "[ ! -e /etc/instar ]")
+		attempts += strings.Count(s.run("journalctl -t sudo"), "authentication failure")
 	}
+	if attempts != 1 {
+		r.t.Errorf("the wrong password was tried %d times", attempts)
+	}
+	r.run("[ ! -e shop/nodes ]")
+}
+
+// useProxy follows the page about proxies. It also names pebble as the authority, which no reader does.
+func (r *room) useProxy() {
+	r.fails("instar backup init $BACKUPS -password-file backup.password", "outbound { proxy = ")
+
+	r.write("shop/nodes/voters.hcl", fmt.Sprintf(`acme { directory = "https://%s:14000/dir" }`, outsideAddress))
+	for _, s := range r.openPage("operation/proxy.md") {
+		r.follow(s)
+	}
+}
+
+// changeProxyUnderLoad replaces all drivers, also the relays and those of the floating address, while a customer shops.
+func (r *room) changeProxyUnderLoad() {
+	ctx, leave := context.WithCancel(r.t.Context())
+	defer leave()
+	var customer errgroup.Group
+	customer.Go(func() (failures error) {
+		for retry.Pause(ctx, 300*time.Millisecond) == nil {
+			failures = errors.Join(failures, r.visit())
+		}
+		return failures
+	})
+
+	r.run("sed -i s/corp.example.com/changed.example.com/ shop/nodes/all.hcl")
+	r.follow(step{command: "instar cluster configure nodes -yes -hold 5s", output: "…\n"})
+	leave()
+	if err := customer.Wait(); err != nil {
+		r.t.Errorf("while the settings changed: %v", err)
+	}
+
+	for _, s := range r.servers {
+		s.expect("all drivers have the new settings", `for record in /var/lib/instar/drivers/targets/*/process.json; do
+			echo $record; grep -q changed.example.com /proc/$(grep -oP '"pid": *\K\d+' $record)/environ; done`)
+	}
+}
+
+// expectNoLeaks looks for the passwords, and for requests inside the cluster that took the proxy.
+func (r *room) expectNoLeaks() {
+	for _, s := range r.servers {
+		s.expectNone("journalctl; cat /var/lib/instar/drivers/targets/*/log; instar node show -settings "+s.Name(),
+			sudoPassword, proxyPassword)
+	}
+	r.fails("grep -r -e " + sudoPassword + " -e " + proxyPassword + " shop/nodes .config")
+
+	requests := r.run(`sed -n 's/.*Request (file descriptor [0-9]*): //p' proxy.log | sort -u`, ":8000", ":14000")
+	for request := range strings.Lines(requests) {
+		if !strings.Contains(request, outsideAddress) {
+			r.t.Errorf("the proxy got %s", request)
+		}
+	}
+}
+
+func (r *room) loseLoginInApply() {
+	lost, other := r.servers[0], r.servers[1]
+	r.run("instar whoami | grep 'node  *n1'; echo 'ENV RELEASE=2' >>shop/Dockerfile")
+	apply := r.command("cd shop; exec instar apply -yes shop.hcl")
+	apply.Stdout, apply.Stderr = r.t.Output(), r.t.Output()
+	failOn(r.t, apply.Start())
+	other.await("the second revision", func() error {
+		_, err := other.api.Revision(other.patiently(), "shop", 2)
+		return err
+	})
+
+	failOn(r.t, lost.CutPower(lost.patiently()))
+	if err := apply.Wait(); err != nil {
+		r.t.Errorf("the apply does not outlive the node of its login: %v", err)
+	}
+	other.expect("the new release runs", `docker inspect $(docker ps -q) | grep -q RELEASE=2`)
+	r.run("instar status; cd shop; instar apply -yes shop.hcl", "nothing to change")
+	other.await("the shop after the power cut", r.visit)
+	other.await("the alert", func() error { return r.checkChat("node " + lost.Name()) })
+}
+
+func (r *room) holder() *server {
+	at := slices.IndexFunc(r.servers, func(s *server) bool { return strings.Contains(s.run("ip address"), r.floating) })
+	if at < 0 {
+		r.t.Fatal("no machine has the address")
+	}
+	return r.servers[at]
+}
+
+// loseHolder brings the first machine back, and cuts the power of the one with the address.
+func (r *room) loseHolder() {
+	r.servers[0].boot(false)
+	r.servers[0].awaitScript("its return", "instar status")
+
+	lost := r.holder()
+	failOn(r.t, lost.CutPower(lost.patiently()))
 	began := time.Now()
-	for _, c := range commands {
-		shown := strings.NewReplacer("\n…\n", `\n(?s:.*)`, "…", ".*").Replace(regexp.QuoteMeta("\n" + c[2]))
-		if !regexp.MustCompile("^" + shown + "$").MatchString("\n" + l.run("cd shop; "+c[1])) {
-			t.Errorf("the page shows another output:\n%s", c[0])
-		}
-		if strings.HasPrefix(c[1], "instar cluster up") {
-			outside.usePebble()
-		}
-		if strings.HasPrefix(c[1], "instar apply") {
-			servers[0].await("the shop by HTTPS", visit)
-		}
-		t.Logf("%s since the first command", time.Since(began).Round(time.Second))
-	}
-
-	servers[0].expect("the shop has its secret", `docker inspect $(docker ps -q) | grep -q PAYMENT_KEY=sesame`)
-	l.fails("curl -sS --connect-timeout 3 telnet://"+servers[0].Address()+":4748", "(28)") // the firewall drops it
-
-	holder := slices.IndexFunc(servers, func(s *server) bool { return strings.Contains(s.run("ip address"), floating) })
-	if holder < 0 {
-		t.Fatal("no machine has the address")
-	}
-	lost := servers[holder]
-	failOn(t, lost.CutPower(lost.patiently()))
-	began = time.Now()
-	lost.await("the shop after the power cut", visit)
-	t.Logf("the shop answers %s after the power cut", time.Since(began).Round(time.Second))
-	lost.await("the alert", func() error { return outside.checkChat("node " + lost.Name()) })
-}
-
-// writeProject gives the laptop Docker, a project with the files of the page, and no client.
-func (n *internet) writeProject(page string) {
-	engine, err := dockertest.Start(n.t.Context())
-	failOn(n.t, err)
-	n.t.Cleanup(func() { failOn(n.t, engine.Stop()) })
-	n.env = append(n.env, "DOCKER_HOST="+engine.Endpoint, "INSTAR_INSTALL_DIR="+n.dir)
-
-	n.run("rm instar; mkdir shop; echo sesame >payment.key; echo a-long-password >backup.password")
-	failOn(n.t, node.BuildPackage(n.t.Context(), n.repository, "./examples/shop", n.dir+"/shop/shop"))
-	n.write("shop/Dockerfile", "FROM scratch\nCOPY shop /\nCMD [\"/shop\", \"-listen\", \":8080\"]\n")
-	for _, file := range pageFile.FindAllStringSubmatch(page, -1) {
-		n.write("shop/"+file[1], file[2])
-	}
-}
-
-// usePebble changes the settings that the page has written. Only this differs from what a reader does.
-func (n *internet) usePebble() {
-	n.write("shop/nodes/voters.hcl", fmt.Sprintf(`acme { directory = "https://%s:14000/dir" }`, n.address))
-	n.run("cd shop; instar cluster configure nodes -yes -hold 15s")
+	lost.await("the shop after the power cut", r.visit)
+	r.t.Logf("the shop answers %s after the power cut", time.Since(began).Round(time.Second))
 }
