@@ -118,8 +118,8 @@ func TestCheckNamesWhatTheCableShows(t *testing.T) {
 	p.wantReadable(false, "process", "docker")
 }
 
-// wantReadable compares the cable and the check with what is expected, and returns the commands of the hints. The routes
-// of the services have the ports from 8001 on.
+// wantReadable compares the cable and the check with what is expected, and returns the commands of the hints. The
+// routes of the services have the ports from 8001 on.
 func (p *pair) wantReadable(want bool, services ...string) (hints []string) {
 	p.Helper()
 	for i, service := range services {

@@ -22,7 +22,7 @@ var (
 	listIndent  = regexp.MustCompile(`(?m)^   `)
 
 	usesSudo       = regexp.MustCompile(`sudo|instar cluster (up|configure)`)
-	passwordPrompt = regexp.MustCompile(`(?i)password for [^:]*: `)
+	passwordPrompt = regexp.MustCompile(`(?i)password for [^:\n]*: `)
 	// invisible matches escape sequences, and the progress that a later text overwrites.
 	invisible = regexp.MustCompile(`(?m)^.*(\r|\x1b\[G)|\x1b\[[0-9;?]*[a-zA-Z]`)
 )

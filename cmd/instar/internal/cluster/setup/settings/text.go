@@ -57,7 +57,7 @@ func textFunction(read func(name string) (string, error)) function.Function {
 	})
 }
 
-// Parse reads the configuration of a machine. That cannot call env or file, which would give it secrets of the operator.
+// Parse reads the configuration of a machine. That cannot call env or file, which read secrets of the operator.
 func Parse(name string, text []byte) (Settings, error) {
 	all, err := parse(name, text, nil)
 	return Settings{}.overlay(all), err
