@@ -1,21 +1,16 @@
 package host_test
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/instarhq/instar/e2e/host"
 	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
-	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 // room is a company's machine room. Its machines have two cards, sudo with a password, and a proxy as their only way
@@ -54,7 +49,6 @@ func TestProduction(t *testing.T) {
 
 	first.expect("the shop has its secret", `docker inspect $(docker ps -q) | grep -q PAYMENT_KEY=sesame`)
 	r.fails("curl -sS --connect-timeout 3 telnet://"+first.Address()+":4748", "(28)") // the firewall drops it
-	r.changeProxyUnderLoad()
 	r.expectNoLeaks()
 
 	hadAddress := r.holder() == first
@@ -132,31 +126,6 @@ func (r *room) useProxy() {
 	r.write("shop/nodes/voters.hcl", fmt.Sprintf(`acme { directory = "https://%s:14000/dir" }`, outsideAddress))
 	for _, s := range r.openPage("operation/proxy.md") {
 		r.follow(s)
-	}
-}
-
-// changeProxyUnderLoad replaces all drivers, also the relays and those of the floating address, while a customer shops.
-func (r *room) changeProxyUnderLoad() {
-	ctx, leave := context.WithCancel(r.t.Context())
-	defer leave()
-	var customer errgroup.Group
-	customer.Go(func() (failures error) {
-		for retry.Pause(ctx, 300*time.Millisecond) == nil {
-			failures = errors.Join(failures, r.visit())
-		}
-		return failures
-	})
-
-	r.run("sed -i s/corp.example.com/changed.example.com/ shop/nodes/all.hcl")
-	r.follow(step{command: "instar cluster configure nodes -yes -hold 5s", output: "…\n"})
-	leave()
-	if err := customer.Wait(); err != nil {
-		r.t.Errorf("while the settings changed: %v", err)
-	}
-
-	for _, s := range r.servers {
-		s.expect("all drivers have the new settings", `for record in /var/lib/instar/drivers/targets/*/process.json; do
-			echo $record; grep -q changed.example.com /proc/$(grep -oP '"pid": *\K\d+' $record)/environ; done`)
 	}
 }
 

@@ -48,6 +48,9 @@ var namedDrivers = map[string]map[string]int{
 	"the wording of a warning about one backend": {
 		"deploy/support/unseen_errors.go": 1, "deploy/secrets_users.go": 1, "policy/signatures.go": 1,
 	},
+	"the word names the setting outbound.proxy": {
+		"platform/driverhost/scrub.go": 1, "platform/outbound/advice.go": 1,
+	},
 	"the word names a port, a part or a directory": {
 		"daemon/check.go": 1, "daemon/parts.go": 1, "daemon/sandboxed/engine.go": 1,
 	},

@@ -147,7 +147,7 @@ var outerRules = []Rule{
 			// driver install and remove work on the local machine, with or without a daemon.
 			"core/platform/driverhost/lockfile", "core/platform/driverhost/description", "core/daemon/nodeconfig",
 			"core/platform/identity", "core/platform/identity/sso", "core/platform/nodesettings",
-			"core/platform/scrub",
+			"core/platform/scrub", "core/platform/outbound",
 			// driver new writes the .proto files, and driver verify runs the conformance suites.
 			"proto", "sdk/...",
 			// An uploaded folder has the same digest as on a node.
