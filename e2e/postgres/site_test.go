@@ -87,10 +87,10 @@ func (s *site) shell(script string) string {
 const applying = "instar apply . -yes"
 
 // apply writes the site's declaration, and applies it.
-func (s *site) apply() string {
+func (s *site) apply() {
 	s.Helper()
 	s.must(s.Declare())
-	return s.shell(applying)
+	s.shell(applying)
 }
 
 // wantWords wants texts in an output, however its lines are broken.
