@@ -187,7 +187,7 @@ func checkIterator(ref hcl.Traversal) string {
 	}
 
 	root := ref.RootName()
-	text := fmt.Sprintf("Here %q is the iterator of a dynamic block, which has only %s.key and %s.value.", root, root, root)
+	text := fmt.Sprintf("Here %q is the iterator of a dynamic block, which has only %[1]s.key and %[1]s.value.", root)
 	if isPlaceholder(ref) {
 		text += fmt.Sprintf(" To use %s.%s, give the iterator another name: iterator = each.", root, name)
 	}

@@ -9,8 +9,8 @@ import (
 )
 
 // A local value may contain placeholders. A reference to it counts as the placeholders in the part that it selects, so
-// local.app.count is valid everywhere, also if local.app.env has a secret. The same holds for the inputs of modules, and
-// for iterators.
+// local.app.count is valid everywhere, also if local.app.env has a secret. The same holds for the inputs of modules,
+// and for iterators.
 
 // references returns the references of an expression, and the placeholders that it gets from local values.
 func (s *scope) references(expr hcl.Expression) (refs []hcl.Traversal) {

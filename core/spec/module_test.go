@@ -127,7 +127,9 @@ func callWorker(label string, lines ...string) string {
 }
 
 func withWorker(declaration string) project {
-	return project{"prod/a.hcl": declaration, "prod/motd": "wrong", "worker/main.hcl": workerModule, "worker/motd": "hello"}
+	return project{
+		"prod/a.hcl": declaration, "prod/motd": "wrong", "worker/main.hcl": workerModule, "worker/motd": "hello",
+	}
 }
 
 func TestModuleEqualsItsWrittenForm(t *testing.T) {
@@ -186,7 +188,8 @@ func TestModuleDiagnostics(t *testing.T) {
 		sensitive = "variable \"s\" {\nsensitive = true\ndefault = \"hunter2\"\n}\n"
 	)
 	configs := func(forEach, labels, content string) string {
-		return fmt.Sprintf("dynamic \"config\" {\nfor_each = %s\nlabels = %s\ncontent {\n%s\n}\n}\n", forEach, labels, content)
+		return fmt.Sprintf("dynamic \"config\" {\nfor_each = %s\nlabels = %s\ncontent {\n%s\n}\n}\n",
+			forEach, labels, content)
 	}
 	other := `module "a" { source = "../other" }`
 
@@ -206,8 +209,10 @@ func TestModuleDiagnostics(t *testing.T) {
 			calls: callWorker("a", named) + callWorker("b", named),
 			want:  []string{"Declared twice", inCall, `"b", called at prod/a.hcl:5.`},
 		},
-		"one call twice":     {calls: callWorker("a", named) + callWorker("a", named), want: []string{`"a" is already`}},
-		"a secret in public": {calls: callWorker("a", named, "count = secret.x"), want: []string{"contains secret.x", inCall}},
+		"one call twice": {calls: callWorker("a", named) + callWorker("a", named), want: []string{`"a" is already`}},
+		"a secret in public": {
+			calls: callWorker("a", named, "count = secret.x"), want: []string{"contains secret.x", inCall},
+		},
 		"a sensitive input": {
 			calls: callWorker("a", named, "env = { A = var.s }") + sensitive, want: []string{"Sensitive value in plain", inCall},
 		},
