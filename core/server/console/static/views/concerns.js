@@ -14,12 +14,13 @@ const FIRST_SERVICES = 6;
 const REPEATED_CAUSE = /(: node \S+|, which) is (down|unreachable) since .*/;
 
 /**
- * Returns one effect for each service that customers miss, or that waits for a decision.
+ * Returns one effect for each service that customers miss, that waits for a decision, or that has lost writes.
  * @param {object} incident
  */
 function urgentEffects({ effects, service }) {
   const ofOthers = Map.groupBy(effects.filter((effect) => effect.service !== service), (effect) => effect.service);
-  return [...ofOthers.values()].map((all) => all.find(remedyButton) ?? all.find(({ isMissed }) => isMissed)).filter(Boolean);
+  const isUrgent = ({ isMissed, code }) => isMissed || code === 'writes_lost';
+  return [...ofOthers.values()].map((all) => all.find(remedyButton) ?? all.find(isUrgent)).filter(Boolean);
 }
 
 /** @param {object} incident */
