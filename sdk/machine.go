@@ -13,6 +13,14 @@ const (
 	// of `docker save`. A Mount or a Volume may be below a Volume. The daemon reads the workload attributes "user",
 	// "cap_add", "networks" and "node_files", if the schema has them. They must mean the same as for the driver docker.
 	CapContainers Capability = "containers"
+	// CapGuests: instances are virtual machines of libvirt on their node. Backups stream their artifacts. A sandbox has
+	// libvirt at its usual socket, and room below /var/lib/libvirt/images. It sets the target attributes "address" and
+	// "max_image_size", if the schema has them, with the meaning that they have for the driver libvirt.
+	CapGuests Capability = "guests"
+	// CapLayers: instances are no containers, but an artifact may be the image of one, by name or as a file of
+	// `docker save`. The driver exports and imports such an image as package kit/blobs does. So the client can build
+	// it, and a patch can derive it with the driver docker. It needs CapUploads.
+	CapLayers Capability = "layers"
 	// CapSandbox: the driver works in the sandbox of a drill, with a target that has only defaults and the lists of
 	// Attribute.AllowedBy. A sandbox has the programs of its machine, but neither its services nor a network. With
 	// CapContainers, it has an engine at /run/docker.sock. Each workload attribute needs Attribute.InSandbox.

@@ -13,5 +13,6 @@
 //	inmemory  files that must not be written to a disk, such as secrets
 //	nodefile  opens files of the node that a user has named, if that user may read them
 //	registry  a client of image registries: tokens, retries, limits, pages and errors
+//	blobs     stores container images without an engine, and exports them
 //	routing   for traffic drivers: generations of routes, shared listeners, the route of a request
 package kit

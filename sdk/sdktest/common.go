@@ -179,7 +179,7 @@ var (
 			sdk.CapObstacles, sdk.CapReadiness, sdk.CapRecipes,
 			sdk.CapVersions, sdk.CapCheck, sdk.CapCommand, sdk.CapHealthCommand, sdk.CapExpandMounts, sdk.CapTerminal,
 			sdk.CapSecrets, sdk.CapVolumes, sdk.CapEngineVolumes, sdk.CapHosts, sdk.CapFreeze, sdk.CapOrigins,
-			sdk.CapUploads, sdk.CapProcesses, sdk.CapContainers, sdk.CapSandbox,
+			sdk.CapUploads, sdk.CapProcesses, sdk.CapContainers, sdk.CapSandbox, sdk.CapGuests, sdk.CapLayers,
 			sdk.CapProjects, sdk.CapImages, sdk.CapFindVolumes, sdk.CapExec, sdk.CapBeforeStop, sdk.CapDirect,
 			sdk.CapJoinVolumes,
 		},

@@ -7,15 +7,19 @@ import (
 	"slices"
 
 	"github.com/distribution/reference"
+	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 	"github.com/moby/moby/api/types/network"
 	"github.com/opencontainers/go-digest"
 
-	"github.com/instarhq/instar/plugins/compute/docker/blobs"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/blobs"
 	"github.com/instarhq/instar/sdk/kit/registry"
 )
 
 var _ sdk.ImageDescriber = (*target)(nil)
+
+// declaredConfig is the configuration of an image, with the HEALTHCHECK that Docker adds to that of OCI.
+type declaredConfig = dockerspec.DockerOCIImageConfig
 
 // DescribeImage implements sdk.ImageDescriber.
 func (t *target) DescribeImage(ctx context.Context, a sdk.Artifact) (sdk.Image, error) {
@@ -57,7 +61,7 @@ func (t *target) DescribeImage(ctx context.Context, a sdk.Artifact) (sdk.Image, 
 }
 
 // imageConfig reads the configuration of an image from the driver's copy, the engine, or else the registry.
-func (t *target) imageConfig(ctx context.Context, a sdk.Artifact) (none blobs.ImageConfig, _ error) {
+func (t *target) imageConfig(ctx context.Context, a sdk.Artifact) (none declaredConfig, _ error) {
 	if !digestRE.MatchString(a.Digest) {
 		return none, sdk.InvalidConfig("artifact.digest", "%q is not pinned: Resolve does that", a.Digest)
 	}
@@ -66,7 +70,7 @@ func (t *target) imageConfig(ctx context.Context, a sdk.Artifact) (none blobs.Im
 		return none, err
 	}
 	if d := digest.Digest(a.Digest); t.copies.Has(d) {
-		return t.copies.Blobs(d).Config(d, info.registries.platform)
+		return blobs.Config[declaredConfig](t.copies.Blobs(d), d, info.registries.platform)
 	}
 
 	s, err := parse(a.Source)
@@ -75,7 +79,7 @@ func (t *target) imageConfig(ctx context.Context, a sdk.Artifact) (none blobs.Im
 	}
 	name, err := t.present(ctx, s, a.Digest)
 	if sdk.CodeOf(err) == sdk.CodeNotFound && s.ref != nil {
-		config, unread := fromAny(t.withMirrors(ctx, s.ref), func(name reference.Named) (blobs.ImageConfig, error) {
+		config, unread := fromAny(t.withMirrors(ctx, s.ref), func(name reference.Named) (declaredConfig, error) {
 			return t.registryConfig(ctx, source{ref: name}, a.Digest)
 		})
 		if sdk.CodeOf(unread) != sdk.CodeUnavailable {
@@ -98,27 +102,27 @@ func (t *target) imageConfig(ctx context.Context, a sdk.Artifact) (none blobs.Im
 	return *local.Config, nil
 }
 
-func (t *target) registryConfig(ctx context.Context, s source, d string) (blobs.ImageConfig, error) {
+func (t *target) registryConfig(ctx context.Context, s source, d string) (declaredConfig, error) {
 	// Each plan asks, and Docker Hub counts each request as a pull.
 	if known, ok := t.configs.Load(s.pinned(d)); ok {
-		return known.(blobs.ImageConfig), nil
+		return known.(declaredConfig), nil
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, registryTimeout)
 	defer cancel()
 	repository, platform, err := t.repository(ctx, s.ref, registry.Options{Once: true})
 	if err != nil {
-		return blobs.ImageConfig{}, err
+		return declaredConfig{}, err
 	}
 
-	config, err := blobs.Registry(func(blob digest.Digest, isManifest bool) (io.ReadCloser, error) {
+	config, err := blobs.Config[declaredConfig](func(blob digest.Digest, isManifest bool) (io.ReadCloser, error) {
 		fetch := repository.Blobs().FetchReference
 		if isManifest {
 			fetch = repository.FetchReference
 		}
 		_, body, err := fetch(ctx, blob.String())
 		return body, err
-	}).Config(digest.Digest(d), platform)
+	}, digest.Digest(d), platform)
 	if err != nil {
 		return config, repository.Explain("the image "+s.pinned(d), err)
 	}

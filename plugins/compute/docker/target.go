@@ -11,8 +11,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/instarhq/instar/plugins/compute/docker/blobs"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/blobs"
 	"github.com/instarhq/instar/sdk/kit/durable"
 	"github.com/instarhq/instar/sdk/kit/inmemory"
 	"github.com/instarhq/instar/sdk/kit/keyed"
@@ -43,7 +43,7 @@ type target struct {
 	checks      healthCommands
 	comparisons comparisons
 	copies      *blobs.Store
-	configs     sync.Map     // of images in registries: blobs.ImageConfig, by pinned name
+	configs     sync.Map     // of images in registries: declaredConfig, by pinned name
 	bound       sync.Map     // the running containers with mounts: bound, by id
 	copying     keyed.Mutex  // held while the copy of an image is made
 	pulls       keyed.Mutex  // one pull of an image at a time

@@ -40,6 +40,8 @@ var Capabilities = map[sdk.Capability]string{
 	sdk.CapObstacles:     "obstacle/*",
 	sdk.CapReadiness:     "readiness/*",
 	sdk.CapEngineVolumes: "", // the suite could not remove the volume again
+	sdk.CapGuests:        "", // it changes only what the daemon provides
+	sdk.CapLayers:        "", // only the driver knows what an image needs to run
 	sdk.CapOrigins:       "", // only the driver can unpack an origin
 	sdk.CapRecipes:       "", // it changes only what the daemon says about scans
 

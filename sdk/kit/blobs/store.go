@@ -24,8 +24,8 @@ const (
 	partsFile  = "parts.json" // in the directory of an image
 )
 
-// Store is a directory of images. It is safe for concurrent use.
-type Store struct{ dir string }
+// Store is a directory of images. It is safe for concurrent use, also through several values.
+type Store struct{ Dir string }
 
 // Open creates the directory if necessary, and removes what a crash has left in it.
 func Open(dir string) (*Store, error) {
@@ -43,7 +43,7 @@ func Open(dir string) (*Store, error) {
 func isValid(d digest.Digest) bool { return d.Validate() == nil && d.Algorithm() == digest.SHA256 }
 
 func (s *Store) path(image digest.Digest, file string) string {
-	return filepath.Join(s.dir, image.Encoded(), file)
+	return filepath.Join(s.Dir, image.Encoded(), file)
 }
 
 // Has reports whether the store has an image.
@@ -55,12 +55,35 @@ func (s *Store) Has(image digest.Digest) bool {
 	return err == nil
 }
 
+// Images returns the digests of all stored images.
+func (s *Store) Images() (all []digest.Digest, err error) {
+	entries, err := os.ReadDir(s.Dir)
+	for _, entry := range entries {
+		if image := digest.NewDigestFromEncoded(digest.SHA256, entry.Name()); isValid(image) {
+			all = append(all, image)
+		}
+	}
+	return all, err
+}
+
+// Layers returns the files with the layers of an image, the lowest first. They may be compressed. It does not verify
+// them; storing and exporting an image do.
+func (s *Store) Layers(image digest.Digest) (paths []string, err error) {
+	err = s.read(image, func(p parts) error {
+		for _, layer := range p.Layers {
+			paths = append(paths, s.path(image, layer.Encoded()))
+		}
+		return nil
+	})
+	return paths, err
+}
+
 // Remove removes an image if the store has it, and returns the freed bytes.
 func (s *Store) Remove(image digest.Digest) (freed int64, err error) {
 	if !s.Has(image) {
 		return 0, nil
 	}
-	gone := filepath.Join(s.dir, tempPrefix+image.Encoded())
+	gone := filepath.Join(s.Dir, tempPrefix+image.Encoded())
 	if err := errors.Join(os.RemoveAll(gone), os.Rename(s.path(image, ""), gone)); err != nil {
 		return 0, err
 	}
@@ -89,7 +112,7 @@ func (s *Store) read(image digest.Digest, use func(parts) error) error {
 		_, removing := s.Remove(image)
 		return sdk.NotFound("this node's copy of image %s was damaged: %w", image, errors.Join(err, removing))
 	}
-	return durable.Explain(err, s.dir)
+	return durable.Explain(err, s.Dir)
 }
 
 // isMissingPart reports whether an error says that a file of an image is gone. The receiver of an image may lack a

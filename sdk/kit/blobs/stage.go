@@ -36,9 +36,9 @@ type stage struct {
 
 // add stores the image that fill has put into a new stage.
 func (s *Store) add(fill func(*stage) (parts, error)) (digest.Digest, error) {
-	dir, err := os.MkdirTemp(s.dir, tempPrefix)
+	dir, err := os.MkdirTemp(s.Dir, tempPrefix)
 	if err != nil {
-		return "", durable.Explain(err, s.dir)
+		return "", durable.Explain(err, s.Dir)
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // otherwise the next Open removes it
 	st := &stage{store: s, dir: dir, blobs: map[digest.Digest]bool{}}
@@ -46,7 +46,7 @@ func (s *Store) add(fill func(*stage) (parts, error)) (digest.Digest, error) {
 	if err == nil {
 		err = st.commit(p)
 	}
-	return p.Image, durable.Explain(err, s.dir)
+	return p.Image, durable.Explain(err, s.Dir)
 }
 
 func (st *stage) path(blob digest.Digest) string { return filepath.Join(st.dir, blob.Encoded()) }
@@ -74,7 +74,7 @@ func (st *stage) copyLimited(ctx context.Context, w io.Writer, r io.Reader) erro
 	for ctx.Err() == nil {
 		var disk syscall.Statfs_t
 		if syscall.Statfs(st.dir, &disk) == nil && disk.Bavail < min(minFree/uint64(disk.Bsize), disk.Blocks/20) {
-			return sdk.Unavailable(time.Minute, "the file system of %s is nearly full", st.store.dir)
+			return sdk.Unavailable(time.Minute, "the file system of %s is nearly full", st.store.Dir)
 		}
 		n, err := io.Copy(w, io.LimitReader(r, stride))
 		st.bytes += n
@@ -90,10 +90,10 @@ func (st *stage) copyLimited(ctx context.Context, w io.Writer, r io.Reader) erro
 
 // share links a blob of another image into the stage, and reports whether there was an intact one.
 func (st *stage) share(blob digest.Digest) bool {
-	others, _ := fs.Glob(os.DirFS(st.store.dir), "[0-9a-f]*/"+blob.Encoded()) // the pattern is valid
+	others, _ := fs.Glob(os.DirFS(st.store.Dir), "[0-9a-f]*/"+blob.Encoded()) // the pattern is valid
 	link := filepath.Join(st.dir, tempPrefix+"link")
 	for _, other := range others {
-		other = filepath.Join(st.store.dir, other)
+		other = filepath.Join(st.store.Dir, other)
 		if copyVerified(io.Discard, other, blob) == nil && os.Link(other, link) == nil &&
 			os.Rename(link, st.path(blob)) == nil {
 			st.blobs[blob] = true

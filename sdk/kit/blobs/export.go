@@ -56,7 +56,10 @@ func (s *Store) WriteLoad(image digest.Digest, tag string, w io.Writer) error {
 	})
 }
 
-func entryName(blob digest.Digest) string { return "blobs/sha256/" + blob.Encoded() }
+// ExportPrefix begins every export, because a tar archive begins with the name of its first file.
+const ExportPrefix = "blobs/sha256/"
+
+func entryName(blob digest.Digest) string { return ExportPrefix + blob.Encoded() }
 
 // writeArchive writes blobs, and savedFile unless list is nil. That comes last, so an engine finds no image in an
 // archive that is cut off.

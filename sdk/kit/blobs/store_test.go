@@ -119,7 +119,7 @@ func TestBadArchivesLeaveNothing(t *testing.T) {
 		"other platform":   {classic.with(files{"c": configFor("arm64")}), "--platform linux/amd64"},
 	} {
 		_, err := s.AddArchive(t.Context(), strings.NewReader(c.archive), amd64)
-		left, _ := os.ReadDir(s.dir)
+		left, _ := os.ReadDir(s.Dir)
 		if sdk.CodeOf(err) != sdk.CodeInvalidConfig || !strings.Contains(err.Error(), c.says) || len(left) != 2 {
 			t.Errorf("%s: %v, want %q; the store has %v", name, err, c.says, left)
 		}

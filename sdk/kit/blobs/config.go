@@ -6,43 +6,40 @@ import (
 	"io"
 	"os"
 
-	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
-
-// ImageConfig is the configuration of an image, with the HEALTHCHECK that Docker adds to that of OCI.
-type ImageConfig = dockerspec.DockerOCIImageConfig
 
 // Blobs returns the blobs of a stored image.
 func (s *Store) Blobs(image digest.Digest) Registry {
 	return func(blob digest.Digest, _ bool) (io.ReadCloser, error) { return os.Open(s.path(image, blob.Encoded())) }
 }
 
-// Config reads the configuration of an image for a platform, without its layers.
-func (r Registry) Config(image digest.Digest, platform ocispec.Platform) (ImageConfig, error) {
+// Config reads the configuration of an image for a platform, without its layers. T is the ImageConfig of OCI, or a type
+// with the further fields of Docker.
+func Config[T any](r Registry, image digest.Digest, platform ocispec.Platform) (none T, _ error) {
 	p := parts{Image: image}
 	for at := image; len(p.Manifests) <= maxDepth; {
 		data, err := r.readDocument(at, p.Config == "")
 		if err != nil {
-			return ImageConfig{}, err
+			return none, err
 		}
 		var doc document
 		if err := json.Unmarshal(data, &doc); err != nil {
-			return ImageConfig{}, refuse("a manifest or config of the image is not valid JSON: %w", err)
+			return none, refuse("a manifest or config of the image is not valid JSON: %w", err)
 		}
 
 		if doc.RootFS.Type != "" {
-			var config struct{ Config ImageConfig }
+			var config struct{ Config T }
 			err := json.Unmarshal(data, &config)
 			return config.Config, err
 		}
 		at, err = p.descend(at, &doc, platform)
 		if err != nil {
-			return ImageConfig{}, err
+			return none, err
 		}
 	}
-	return ImageConfig{}, refuse("the image has more than %d nested manifests", maxDepth)
+	return none, refuse("the image has more than %d nested manifests", maxDepth)
 }
 
 // readDocument reads and verifies an index, a manifest or a config.
