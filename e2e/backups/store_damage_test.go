@@ -74,6 +74,12 @@ func TestDamagedStoreIsRepairedFromABackup(t *testing.T) {
 
 	b.Restart()
 	b.MustContain(b.Must("status"), "`instar snapshot repair`")
+
+	// A loss cannot be accepted while the backups are out of reach.
+	harness.FailOn(t, os.Rename(b.Repository, b.Repository+".away"))
+	b.MustContain(b.MustFail("snapshot", "repair", "-accept-damage"), "a backup may have that")
+	harness.FailOn(t, os.Rename(b.Repository+".away", b.Repository))
+
 	b.MustContain(b.Must("snapshot", "repair"), "is repaired")
 	if out := b.Must("status"); strings.Contains(out, "snapshot repair") {
 		t.Errorf("the problem has not ended:\n%s", out)

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"slices"
+
+	"github.com/instarhq/instar/core"
 )
 
 // Source returns the bytes of records from another copy of the log: at least the first one of the range, or an error.
@@ -159,10 +161,11 @@ func refill(ctx context.Context, a access, lost Ranges, sources []Source) (hasCh
 
 func refillSpan(ctx context.Context, a access, number uint64, source Source) (took bool, err error) {
 	var lost Ranges
+	var isPacked bool
 	err = a.read(func(v *view) error {
 		s := v.readSpan(number)
 		s.prove(new([]byte))
-		lost = s.lost
+		lost, isPacked = s.lost, s.isPacked
 		return nil
 	})
 	if err != nil {
@@ -170,7 +173,7 @@ func refillSpan(ctx context.Context, a access, number uint64, source Source) (to
 	}
 
 	// No transaction is open while another node is asked.
-	offered := fetch(ctx, source, lost)
+	offered := fetch(ctx, source, lost, isPacked)
 	if len(offered) == 0 {
 		return false, nil
 	}
@@ -182,12 +185,17 @@ func refillSpan(ctx context.Context, a access, number uint64, source Source) (to
 	return took, err
 }
 
-// fetch returns those of the wanted records that a source gives, by their numbers.
-func fetch(ctx context.Context, source Source, wanted Ranges) map[uint64][]byte {
+// fetch returns those of the wanted records that a source gives, by their numbers. If needsAll, it gives up at the
+// first one that the source lacks: one hash proves a whole block, so a part of it cannot be checked.
+func fetch(ctx context.Context, source Source, wanted Ranges, needsAll bool) map[uint64][]byte {
 	offered := map[uint64][]byte{}
 	for _, r := range wanted {
 		for r.First <= r.Last {
 			records, err := source(ctx, r)
+			if core.CodeOf(err) == core.CodeCorrupt && !needsAll {
+				r.First++ // the source may have the next one
+				continue
+			}
 			if err != nil || len(records) == 0 {
 				break
 			}

@@ -117,6 +117,21 @@ func TestMend(t *testing.T) {
 	}
 }
 
+func TestMendBesideALostRecord(t *testing.T) {
+	data, _ := aged(t)
+	lost := flip(bucketRecords, seqKey(2501))
+	other := openCopy(t, data, lost)
+	m := openCopy(t, data, lost, flip(bucketRecords, seqKey(2502)), flip(bucketTree, seqKey(2560)))
+
+	result := mendWith(t, m, other.RawRecords)
+	if left := result.Left.Records.String(); left != "record 2501" {
+		t.Errorf("lost: %s; the other copy lacks only 2501", left)
+	}
+	if result.Found.Index == "" || result.Left.Index != "" {
+		t.Errorf("a damaged node of the same span: found %q, left %q", result.Found.Index, result.Left.Index)
+	}
+}
+
 func TestMendWhileTheLogGrows(t *testing.T) {
 	data, plain := aged(t)
 	m := openCopy(t, data, flipBlock(0), flip(bucketHistory, historyKey(objectKey("service", "lasting-3007"), 3007)))

@@ -42,7 +42,7 @@ type span struct {
 	records [][]byte // nil where one is damaged
 	lost    Ranges
 	tree    audit.Frontier
-	nodes   [][]byte // computed; nil if records are lost
+	nodes   [][]byte // computed; nil if hashes are lost with their records
 }
 
 // readSpan finds the parts of a span in the file.
@@ -106,6 +106,19 @@ func (s *span) prove(buffer *[]byte) {
 		}
 	}
 	if len(s.lost) > 0 {
+		s.proveBesideLost()
+	}
+}
+
+// proveBesideLost computes the tree of a span with lost records, from their stored hashes and the other records.
+func (s *span) proveBesideLost() {
+	s.tree, s.nodes = hashLeaves(len(s.records), func(i int) (leaf core.Hash) {
+		copy(leaf[:], s.storedNodes[i]) // prove has compared it with the record, unless that is lost
+		return leaf
+	})
+
+	// If the hash of a lost record is damaged, too, the other records have only their own hashes as a proof.
+	if !s.matches(s.tree) {
 		s.tree, s.nodes = s.storedTree, nil
 	}
 }
@@ -133,11 +146,15 @@ func joinedRoot(complete, last audit.Frontier) core.Hash {
 
 // hashRecords returns the tree of a span, and for each record the nodes that it completes.
 func hashRecords(records [][]byte) (tree audit.Frontier, nodes [][]byte) {
-	nodes = make([][]byte, len(records))
-	all := make([]byte, 0, 2*len(records)*hashSize)
-	for i, raw := range records {
+	return hashLeaves(len(records), func(i int) core.Hash { return audit.LeafHash(records[i]) })
+}
+
+func hashLeaves(count int, leaf func(int) core.Hash) (tree audit.Frontier, nodes [][]byte) {
+	nodes = make([][]byte, count)
+	all := make([]byte, 0, 2*count*hashSize)
+	for i := range count {
 		begin := len(all)
-		tree.Append(audit.LeafHash(raw), func(_ uint, _ uint64, hash core.Hash) { all = append(all, hash[:]...) })
+		tree.Append(leaf(i), func(_ uint, _ uint64, hash core.Hash) { all = append(all, hash[:]...) })
 		nodes[i] = all[begin:len(all):len(all)]
 	}
 	return tree, nodes

@@ -55,10 +55,21 @@ func (r repairer) repair(ctx context.Context, meta core.Meta, in *repairInput) (
 	}
 
 	body := bufio.NewReader(in.File())
-	if _, end := body.Peek(1); errors.Is(end, io.EOF) {
-		result, err = r.fromBackups(ctx, in.AcceptDamage)
-	} else {
+	_, end := body.Peek(1)
+	hasFile := !errors.Is(end, io.EOF)
+	if hasFile {
 		result, err = r.fromFile(ctx, body)
+	} else {
+		result, err = r.store.Repair(ctx, nil)
+	}
+	if err != nil {
+		return result, err
+	}
+
+	// Once a loss is accepted, retention may delete the last backup with the records. So the backups must have answered
+	// (I16). A member that is down need not, because it fills the hole when it returns.
+	if !hasFile || in.AcceptDamage {
+		result.Left, err = r.fromBackups(ctx)
 	}
 	if err != nil || result.Left.Text == "" || !in.AcceptDamage {
 		return result, err
@@ -103,24 +114,26 @@ func (r repairer) fromFile(ctx context.Context, file io.Reader) (result core.Sto
 	return result, err
 }
 
-// fromBackups reads backups only for what the other members cannot repair. If isOptional, a repository that cannot be
-// read is no error.
-func (r repairer) fromBackups(ctx context.Context, isOptional bool) (core.StoreRepair, error) {
-	result, err := r.store.Repair(ctx, nil)
-	if err != nil || result.Left == (core.StoreDamage{}) {
-		return result, err
+// fromBackups repairs what the last check has left, and returns what is still damaged.
+func (r repairer) fromBackups(ctx context.Context) (left core.StoreDamage, _ error) {
+	if r.store.Damage() == (core.StoreDamage{}) {
+		return left, nil
 	}
 
-	err = r.backups.OfferStates(ctx, func(file io.Reader) (bool, error) {
+	err := r.backups.OfferStates(ctx, func(file io.Reader) (bool, error) {
 		_, err := r.fromFile(ctx, file)
 		return r.store.Damage() == (core.StoreDamage{}), err
 	})
-	result.Left = r.store.Damage()
-	if err != nil {
-		r.logger.Warn("backups cannot be read for the repair of the store", "error", err)
+	left = r.store.Damage()
+	if err == nil {
+		return left, nil
 	}
-	if isOptional || result.Left.Text == "" {
-		return result, nil
+
+	r.logger.Warn("backups cannot be read for the repair of the store", "error", err)
+	if left.Text == "" {
+		return left, nil
 	}
-	return result, err
+	return left, core.Errorf(core.CodeConflict, "%s; a backup may have that, but cannot be read: %v", left.Text, err).
+		WithHint("repeat the command when the backups can be read. If they are lost for good, first name a new place: " +
+			"instar backup init ADDRESS -password-file FILE")
 }
