@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"regexp"
 	"strings"
+	"sync/atomic"
 
 	"github.com/instarhq/instar/sdk/kit/setting"
 )
@@ -17,7 +18,26 @@ var (
 	proxyFailure = regexp.MustCompile(`^(proxyconnect |socks connect |[A-Z][a-z])`)
 	noWayOut     = regexp.MustCompile(`^dial tcp(: lookup |.*network is unreachable)`)
 	failedDial   = regexp.MustCompile(`^dial tcp (\S+): `)
-	hasAdvice    = regexp.MustCompile(`outbound (block|\{)`)
+	hasAdvice    = regexp.MustCompile(`outbound (block|\{)|for this command`)
+)
+
+type remedies struct{ trust, checkProxy, addProxy string }
+
+var (
+	// hasSettings is set in a process that has read the configuration of a node. Others, such as the client, have only
+	// their environment.
+	hasSettings atomic.Bool
+
+	ofNode = remedies{
+		trust:      setting.Hint(`outbound { ca = file("/PATH/OF/CA.pem") }`),
+		checkProxy: "check proxy and no_proxy in the node's outbound block, or HTTPS_PROXY of instard",
+		addProxy:   "if the node needs a proxy, " + setting.InBlock("outbound", "proxy", "http://HOST:PORT"),
+	}
+	ofCommand = remedies{
+		trust:      "set SSL_CERT_FILE=/PATH/OF/CA.pem for this command",
+		checkProxy: "check HTTPS_PROXY and NO_PROXY for this command",
+		addProxy:   "if this machine needs a proxy, set HTTPS_PROXY=http://HOST:PORT for this command",
+	}
 )
 
 // Advice returns an ending for the message of a failed HTTP request, with the setting that may mend it. It is empty if
@@ -28,14 +48,18 @@ func Advice(message string) string {
 		return ""
 	}
 
+	remedy := ofCommand
+	if hasSettings.Load() {
+		remedy = ofNode
+	}
+
 	switch cause := request[1]; {
 	case strings.Contains(cause, "certificate signed by unknown authority"):
-		return "; if that is your company's CA, " + setting.Hint(`outbound { ca = file("/PATH/OF/CA.pem") }`)
+		return "; if that is your company's CA, " + remedy.trust
 	case Proxy() != "" && proxyFailure.MatchString(cause):
-		return "; the proxy did not pass the request: check proxy and no_proxy in the node's outbound block, " +
-			"or HTTPS_PROXY of instard"
+		return "; the proxy did not pass the request: " + remedy.checkProxy
 	case Proxy() == "" && needsWayOut(cause):
-		return "; if the node needs a proxy, " + setting.InBlock("outbound", "proxy", "http://HOST:PORT")
+		return "; " + remedy.addProxy
 	}
 	return ""
 }

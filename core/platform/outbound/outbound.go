@@ -67,6 +67,7 @@ func isProxyURL(text string) bool {
 // Export puts the settings into the environment of this process. It must run before the first request, because Go reads
 // the variables and the certificates only once.
 func (s Settings) Export(dataDir string) error {
+	hasSettings.Store(true)
 	if s.Proxy != "" {
 		if err := setAll(proxyVariables, s.Proxy); err != nil {
 			return err

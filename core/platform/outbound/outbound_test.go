@@ -80,7 +80,16 @@ func TestExportAddsToTheEnvironment(t *testing.T) {
 	}
 }
 
+func TestAdviceWithoutANode(t *testing.T) {
+	hasSettings.Store(false)
+	const message = `Get "https://backups.example": x509: certificate signed by unknown authority`
+	if got := Advice(message); !strings.Contains(got, "SSL_CERT_FILE=") || Advice(message+got) != "" {
+		t.Errorf("got %q, want the variable, and only once", got)
+	}
+}
+
 func TestAdvice(t *testing.T) {
+	hasSettings.Store(true)
 	clearEnvironment(t)
 	const proxy = "http://proxy.test"
 	for _, c := range []struct{ proxy, cause, want string }{
