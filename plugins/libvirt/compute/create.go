@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
@@ -17,6 +18,7 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"github.com/instarhq/instar/plugins/libvirt/image"
+	"github.com/instarhq/instar/plugins/libvirt/rootfs"
 	"github.com/instarhq/instar/plugins/libvirt/seed"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/durable"
@@ -119,7 +121,9 @@ func (t *target) newPlan(spec sdk.InstanceSpec) (p *plan, err error) {
 	if len(spec.Command) == 0 {
 		spec.Command = p.workload.Command
 	}
-	p.seed, err = seed.New(spec, p.ports, p.workload.UserData)
+	var noImage error // faults of the declaration come first
+	p.image, noImage = t.images.Open(spec.Artifact.Digest)
+	p.seed, err = seed.New(spec, p.ports, p.workload.UserData, p.image.Process)
 	if err != nil {
 		return nil, err
 	}
@@ -134,16 +138,26 @@ func (t *target) newPlan(spec sdk.InstanceSpec) (p *plan, err error) {
 		return nil, sdk.InvalidConfig("artifact",
 			`a virtual machine needs an image (example: artifact { source = "./web.qcow2" })`)
 	}
-	p.image, err = t.images.Open(spec.Artifact.Digest)
-	if err != nil {
-		return nil, sdk.Unavailable(0, "%w", err) // the daemon fetches it again
+	if noImage != nil {
+		return nil, sdk.Unavailable(0, "%w", noImage) // the daemon fetches it again
+	}
+
+	if p.image.Process != nil {
+		p.workload.KernelArgs = rootfs.KernelArgs(p.hasUserData()) + " " + p.workload.KernelArgs
+		if p.workload.DiskSize != 0 {
+			p.seed.GrowDisk()
+		}
 	}
 	err = p.checkImage()
 	return p, err
 }
 
+func (p *plan) hasUserData() bool { return strings.TrimSpace(p.workload.UserData) != "" }
+
 func (p *plan) checkImage() error {
 	switch w := p.workload; {
+	case p.hasUserData() && p.image.Process != nil && !p.image.Process.HasCloudInit:
+		return sdk.InvalidConfig("user_data", "the image has no cloud-init: install that package in the Dockerfile")
 	case w.KernelArgs != "" && p.image.Kernel == "":
 		return sdk.InvalidConfig("kernel_args",
 			"the image has no separate kernel; the boot loader of its disk sets the arguments")
@@ -222,7 +236,7 @@ func (t *target) domainXML(p *plan, h *host) (string, error) {
 		Created:        time.Now().UTC(), Node: t.node, Target: t.name, StateDir: t.StateDir, Dir: p.dir,
 		Image: s.Artifact.Digest,
 		Ports: p.ports, Addresses: map[string]string{},
-		Reports: true, Awaits: p.neededStage(),
+		Reports: true, HasUnits: p.image.Process != nil, Awaits: p.neededStage(),
 	}
 	text, err := r.text()
 	if err != nil {

@@ -24,6 +24,7 @@ var (
 	_ sdk.ContentReader   = (*target)(nil)
 	_ sdk.EvidenceFinder  = (*target)(nil)
 	_ sdk.HealthCommander = (*target)(nil)
+	_ sdk.ImageDescriber  = (*target)(nil)
 	_ sdk.VersionLister   = (*target)(nil)
 	_ sdk.WorkloadChecker = (*target)(nil)
 )
@@ -38,7 +39,7 @@ func (d *Driver) Describe(context.Context) (sdk.Description, error) {
 		Capabilities: []sdk.Capability{
 			sdk.CapLogs, sdk.CapUsage, sdk.CapArtifacts, sdk.CapCommand, sdk.CapSecrets, sdk.CapVolumes, sdk.CapCheck,
 			sdk.CapFreeze, sdk.CapContents, sdk.CapEvidence, sdk.CapOrigins, sdk.CapVersions, sdk.CapHealthCommand,
-			sdk.CapUploads,
+			sdk.CapUploads, sdk.CapGuests, sdk.CapLayers, sdk.CapSandbox, sdk.CapImages,
 		},
 		Target: targetSchema, Workload: workloadSchema,
 	}, nil
@@ -94,6 +95,20 @@ func (t *target) ExportArtifact(_ context.Context, digest string, w io.Writer) e
 // ImportArtifact implements sdk.ArtifactKeeper.
 func (t *target) ImportArtifact(ctx context.Context, digest string, r io.Reader) error {
 	return t.images.Import(ctx, digest, r)
+}
+
+// DescribeImage implements sdk.ImageDescriber. A disk declares nothing, and a container image at least a command.
+func (t *target) DescribeImage(_ context.Context, a sdk.Artifact) (sdk.Image, error) {
+	i, err := t.images.Open(a.Digest)
+	if err != nil || i.Process == nil {
+		return sdk.Image{}, err
+	}
+
+	p := i.Process
+	if len(p.Entrypoint)+len(p.Command) == 0 {
+		p.Command = []string{"/sbin/init"}
+	}
+	return sdk.Image{TCPPorts: p.Ports, Volumes: p.Volumes, Entrypoint: p.Entrypoint, Command: p.Command}, nil
 }
 
 // ListVersions implements sdk.VersionLister.

@@ -53,7 +53,7 @@ func (t *target) RunHealthCommand(
 	case m.hasExited():
 		return result, sdk.NotFound("instance %s has exited", spec.ID)
 	case len(spec.Command) == 0:
-		return sdk.HealthResult{Failure: "needs a command: the image of a virtual machine declares none"}, nil
+		return sdk.HealthResult{Failure: "needs a command: a virtual machine does not use HEALTHCHECK"}, nil
 	}
 
 	args := []string{"-c", healthScript, "health", strconv.Itoa(int(timeout.Seconds()) + 1)}

@@ -83,7 +83,8 @@ func (t *target) checkAddressIsFree(ctx context.Context, m *machine, ip netip.Ad
 				strings.HasPrefix(address, ip.String()+":") {
 				return sdk.InvalidConfig("artifact.source",
 					"the guest has got the address %s, which the instance %s has: the image must not "+
-						"have a fixed address, and its /etc/machine-id must be empty (virt-sysprep empties it)", ip, other.record.ID)
+						"have a fixed address, its /etc/machine-id must be empty, and /var/lib/dbus/machine-id must not exist",
+					ip, other.record.ID)
 			}
 		}
 	}

@@ -48,6 +48,8 @@ type record struct {
 	Boot int32 `json:"boot"`
 	// Reports is false for a guest of an older driver, which has no port for its stages.
 	Reports bool `json:"reports,omitempty"`
+	// HasUnits is set if the driver has made the disk, which then runs the scripts of the seed.
+	HasUnits bool `json:"has_units,omitempty"`
 	// Awaits is the stage that the guest must still report before the instance counts as running.
 	Awaits stage `json:"awaits,omitempty"`
 }

@@ -16,9 +16,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-const doc = "Each instance is a virtual machine of libvirt and QEMU on this node. It boots a pinned image, and " +
-	"gets its " +
-	"environment, files and command through cloud-init."
+const doc = "Each instance is a virtual machine of libvirt and QEMU on this node. It boots a pinned image: " +
+	"a disk with cloud-init, or a container image with a kernel."
 
 var targetSchema = sdk.Schema{
 	{Name: "socket", Type: cty.String, Doc: "Unix socket of libvirtd or virtqemud. By default the one in /run/libvirt."},
@@ -61,14 +60,23 @@ var targetSchema = sdk.Schema{
 
 var workloadSchema = sdk.Schema{
 	{
-		Name: "command", Type: cty.List(cty.String),
-		Doc: "Program and arguments that the guest runs as root. The instance exits with it. By default only the " +
-			"services of the image run.",
+		Name: "command", Type: cty.List(cty.String), InSandbox: sdk.SandboxKeep,
+		Doc: "Program and arguments that the guest runs. The instance exits with it. It replaces the CMD of a container " +
+			"image; on a disk, it runs as root.",
 	},
-	{Name: "user_data", Type: cty.String, Doc: "Configuration for cloud-init: a #cloud-config document or a script."},
-	{Name: "disk_size", Type: cty.String, Doc: "Size of the guest's disk, such as 20GiB. By default that of the image."},
-	{Name: "uefi", Type: cty.Bool, Default: cty.False, Doc: "Boot with UEFI instead of BIOS."},
-	{Name: "kernel_args", Type: cty.String, Doc: "Further arguments for an image with a separate kernel."},
+	{
+		Name: "user_data", Type: cty.String, InSandbox: sdk.SandboxKeep,
+		Doc: "Configuration for cloud-init: a #cloud-config document or a script.",
+	},
+	{
+		Name: "disk_size", Type: cty.String, InSandbox: sdk.SandboxKeep,
+		Doc: "Size of the guest's disk, such as 20GiB. By default that of the image.",
+	},
+	{Name: "uefi", Type: cty.Bool, Default: cty.False, InSandbox: sdk.SandboxKeep, Doc: "Boot with UEFI instead of BIOS."},
+	{
+		Name: "kernel_args", Type: cty.String, InSandbox: sdk.SandboxKeep,
+		Doc: "Further arguments for an image with a separate kernel.",
+	},
 }
 
 // targetConfig is a decoded target block.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
@@ -27,9 +26,9 @@ const (
 // neededStage returns the stage from which a guest has all that is declared for it.
 func (p *plan) neededStage() stage {
 	switch {
-	case strings.TrimSpace(p.workload.UserData) != "":
+	case p.hasUserData():
 		return stageConfigured
-	case len(p.spec.Volumes)+len(p.spec.Mounts) > 0:
+	case len(p.spec.Volumes)+len(p.spec.Mounts) > 0, p.image.Process != nil:
 		return stagePrepared
 	}
 	return stageNone
@@ -53,6 +52,8 @@ func (m *machine) waitsFor() string {
 		return "libvirt to start the guest"
 	case m.record.needsAddress():
 		return "the guest to get an address by DHCP"
+	case m.reportedStage() == stageNone && m.record.HasUnits:
+		return "the guest to boot"
 	case m.reportedStage() == stageNone:
 		return "the guest to mount its volumes and take its files or user_data: its image needs cloud-init, or must run " +
 			"the scripts of the disk cidata"
@@ -93,6 +94,10 @@ func (t *target) checkStage(api *libvirt.Libvirt, m *machine) error {
 	isLate := time.Since(m.record.Created) > limit
 	reported := m.reportedStage()
 	if isLate && reported == stageNone {
+		if m.record.HasUnits {
+			return sdk.InvalidConfig("", "the guest has not booted within %s (address_timeout)%s",
+				limit, lastConsoleLine(m.record.Dir))
+		}
 		return sdk.InvalidConfig("", "the guest has not taken its volumes, files or user_data within %s (address_timeout): "+
 			"its image needs cloud-init with the data source NoCloud, or must run the scripts of the disk cidata%s",
 			limit, lastConsoleLine(m.record.Dir))

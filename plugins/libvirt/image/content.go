@@ -22,6 +22,10 @@ func (s Store) WriteContent(pinned string, w io.Writer, readDisk func(Image, io.
 	if err != nil {
 		return err
 	}
+	if i.Process != nil {
+		return s.layers().WriteLoad(digest.Digest(pinned), "guest:latest", w)
+	}
+
 	dir, err := os.MkdirTemp(s.Dir, temporary)
 	if err != nil {
 		return durable.Explain(err, s.Dir)

@@ -22,6 +22,7 @@ import (
 	"github.com/ulikunitz/xz"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/blobs"
 	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
@@ -32,10 +33,17 @@ type draft struct {
 	sums        map[string]digest.Digest // by part
 	origin      string                   // the checksum of the source; empty for an import
 	progress    func(sdk.FetchProgress)  // may be nil
+	wanted      string                   // the digest that Fetch needs; empty: any
+
+	layers    *blobs.Store
+	container digest.Digest // of a container image in layers; then sums is empty
 }
 
 // digest returns the digest of the image. That of a single disk is the one that its publisher lists.
 func (d *draft) digest() string {
+	if d.container != "" {
+		return d.container.String()
+	}
 	if sum, ok := d.sums[partDisk]; ok && len(d.sums) == 1 {
 		return sum.String()
 	}
@@ -70,10 +78,13 @@ func (d *draft) addStream(ctx context.Context, r io.Reader) error {
 		return readError(err)
 	}
 	defer func() { _ = plain.Close() }() // read only
-	content := bufio.NewReader(plain)
-	head, err := content.Peek(512)
+	content := bufio.NewReaderSize(plain, headSize)
+	head, err := content.Peek(headSize)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return readError(err)
+	}
+	if d.size == 0 && isSavedImage(head) {
+		return d.addLayers(func() (digest.Digest, error) { return d.layers.AddArchive(ctx, d.counted(content), platform) })
 	}
 	if hasMagic(head, 257, "ustar") {
 		return d.addArchive(ctx, content)
@@ -124,7 +135,7 @@ func (d *draft) addArchive(ctx context.Context, r io.Reader) error {
 }
 
 func (d *draft) addPart(ctx context.Context, part string, r io.Reader) error {
-	if _, exists := d.sums[part]; exists {
+	if _, exists := d.sums[part]; exists || d.container != "" {
 		return invalid("the source has more than one %s", part)
 	}
 	file, err := os.Create(filepath.Join(d.dir, part))
@@ -147,24 +158,39 @@ func (d *draft) copySparse(ctx context.Context, file *os.File, r io.Reader) erro
 		if err != nil {
 			return readError(err)
 		}
-		d.size += n
-		if d.size > d.limit {
-			return invalid("the image is larger than %s, the max_image_size of the target; %s", humanize.IBytes(uint64(d.limit)),
-				setting.InTarget("max_image_size", humanize.IBytes(2*uint64(d.limit))))
+		if err := d.grow(n); err != nil {
+			return err
 		}
 		if bytes.Count(block.Bytes(), []byte{0}) < block.Len() {
 			if _, err := file.WriteAt(block.Bytes(), offset); err != nil {
 				return err
 			}
 		}
-		if d.progress != nil {
-			d.progress(sdk.FetchProgress{Done: d.size})
-		}
 		if n < blockSize {
 			return file.Truncate(offset + n)
 		}
 	}
 	return context.Cause(ctx)
+}
+
+// grow counts bytes of the source, before they are written.
+func (d *draft) grow(n int64) error {
+	const reportEvery = 1 << 20
+	isDue := d.size == 0 || d.size/reportEvery != (d.size+n)/reportEvery
+	d.size += n
+	if d.size > d.limit {
+		return d.tooLarge()
+	}
+
+	if d.progress != nil && isDue {
+		d.progress(sdk.FetchProgress{Done: d.size})
+	}
+	return nil
+}
+
+func (d *draft) tooLarge() error {
+	return invalid("the image is larger than %s, the max_image_size of the target; %s", humanize.IBytes(uint64(d.limit)),
+		setting.InTarget("max_image_size", humanize.IBytes(2*uint64(d.limit))))
 }
 
 // readError keeps the code of an interrupted download. Other errors mean damaged data.

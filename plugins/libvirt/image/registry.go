@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/opencontainers/go-digest"
 	oci "github.com/opencontainers/image-spec/specs-go/v1"
 	"oras.land/oras-go/v2"
 	"oras.land/oras-go/v2/content"
@@ -20,17 +21,27 @@ import (
 
 // manifest is a manifest with layers, or an index with a manifest for each platform.
 type manifest struct {
+	Config    oci.Descriptor   `json:"config"`
 	Layers    []oci.Descriptor `json:"layers"`
 	Manifests []oci.Descriptor `json:"manifests"`
 }
 
-// readRegistry reads files that were pushed with oras, or a container image with a disk. It returns the digest that the
-// registry has for the reference.
+// readRegistry reads files that were pushed with oras, or a container image. It returns the digest that the registry
+// has for the reference.
 func (s Store) readRegistry(ctx context.Context, d *draft, reference string) (string, error) {
 	repo, err := s.openRepository(reference)
 	if err != nil {
 		return "", err
 	}
+
+	// A container image is pinned by its digest in the registry, wherever its tag points now. Any other digest is that of
+	// the files in the source, also in the revisions of a driver that could not boot container images.
+	if isDigest(d.wanted) {
+		if _, _, err := fetchManifest(ctx, repo, d.wanted); err == nil {
+			return d.wanted, d.pull(ctx, repo, digest.Digest(d.wanted))
+		}
+	}
+
 	m, checksum, err := fetchManifest(ctx, repo, cmp.Or(repo.Reference.Reference, "latest"))
 	if err == nil && len(m.Manifests) > 0 {
 		n := slices.IndexFunc(m.Manifests, func(m oci.Descriptor) bool {
@@ -44,6 +55,22 @@ func (s Store) readRegistry(ctx context.Context, d *draft, reference string) (st
 	if err != nil {
 		return "", registryError(repo, reference, err)
 	}
+
+	isContainer := checksum == d.wanted
+	if d.wanted == "" {
+		if s.isWhole(checksum) {
+			d.container = digest.Digest(checksum)
+			return checksum, nil
+		}
+		isContainer, err = isSystem(ctx, repo, &m, d.limit)
+		if err != nil {
+			return "", err
+		}
+	}
+	if isContainer {
+		return checksum, d.pull(ctx, repo, digest.Digest(checksum))
+	}
+
 	for _, layer := range m.Layers {
 		title := layer.Annotations[oci.AnnotationTitle]
 		if title != "" && partOf(title) == "" && len(m.Layers) > 1 {

@@ -62,7 +62,7 @@ func (s Store) Signatures(ctx context.Context, a sdk.Artifact) (found []sdk.Evid
 	if err != nil {
 		return nil, err
 	}
-	for _, origin := range s.originsOf(a.Digest) {
+	for _, origin := range append(s.originsOf(a.Digest), a.Digest) {
 		more, err := signaturesIn(ctx, repo, origin)
 		if err != nil {
 			return nil, registryError(repo, "the signatures of "+a.Source, err)

@@ -55,6 +55,9 @@ func (s Store) read(ctx context.Context, d *draft, source string, rule sdk.Sourc
 		return readURL(ctx, source, func(r io.Reader) (string, error) { return readStream(ctx, d, r) })
 	case referenceOf(source) != "":
 		return s.readRegistry(ctx, d, referenceOf(source))
+	case strings.Contains(source, ":") && !strings.Contains(source, "/"):
+		// The client may have this image, or another node if it was derived.
+		return "", sdk.NotFound("this node has no image %s, and that name has no registry", source)
 	}
 	return "", invalid(
 		"the source must be a path (./web.qcow2), an http or https URL, or an image in a registry (registry.example/web:1.2)")

@@ -1,11 +1,13 @@
 // Package image stores the images of virtual machines by digest. An image has a disk, or a kernel with an initramfs, a
-// disk or both. It comes from a path, a URL or an OCI registry.
+// disk or both. It comes from a path, a URL or an OCI registry. These parts can also be made from a container image.
 package image
 
 import (
 	"archive/tar"
+	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -15,7 +17,9 @@ import (
 
 	"github.com/opencontainers/go-digest"
 
+	"github.com/instarhq/instar/plugins/libvirt/rootfs"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/blobs"
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
@@ -43,8 +47,9 @@ type Store struct {
 // Image has the paths of a stored image's parts. A missing part has an empty path.
 type Image struct {
 	Kernel, Initramfs, Disk string
-	DiskFormat              string // "qcow2" or "raw"
-	DiskSize                int64  // as the guest sees it
+	DiskFormat              string          // "qcow2" or "raw"
+	DiskSize                int64           // as the guest sees it
+	Process                 *rootfs.Process // nil unless it was made from a container image
 }
 
 func isDigest(text string) bool {
@@ -68,17 +73,26 @@ func (s Store) Open(pinned string) (Image, error) {
 	if !s.has(pinned) {
 		return Image{}, sdk.NotFound("image %q is not on this node", pinned)
 	}
-	return inspect(s.path(pinned))
+	i, err := inspect(s.path(pinned))
+	if err != nil {
+		return i, err
+	}
+
+	err = durable.ReadJSON(filepath.Join(s.path(pinned), processFile), &i.Process)
+	if errors.Is(err, fs.ErrNotExist) {
+		return i, nil
+	}
+	return i, err
 }
 
 // Resolve stores the image of an artifact, and returns the artifact with its digest.
 func (s Store) Resolve(ctx context.Context, a sdk.Artifact) (sdk.Artifact, error) {
 	rule := sdk.SourceRuleOf(ctx)
-	if (!rule.Public || rule.Held) && s.has(a.Checksum) {
+	if (!rule.Public || rule.Held) && s.isWhole(a.Checksum) {
 		a.Digest = a.Checksum
 		return a, nil
 	}
-	err := s.add(func(d *draft) error {
+	err := s.add(ctx, func(d *draft) error {
 		ofSource, err := s.read(ctx, d, a.Source, rule)
 		if err != nil {
 			return err
@@ -86,6 +100,9 @@ func (s Store) Resolve(ctx context.Context, a sdk.Artifact) (sdk.Artifact, error
 		a.Digest, d.origin = d.digest(), ofSource
 		if a.Checksum != "" && a.Checksum != ofSource && a.Checksum != a.Digest {
 			return sdk.InvalidConfig("artifact.checksum", "the source has the checksum %s, not %s", ofSource, a.Checksum)
+		}
+		if d.container != "" {
+			return nil
 		}
 		i, err := inspect(d.dir)
 		if err != nil || i.DiskFormat != "qcow2" {
@@ -98,11 +115,11 @@ func (s Store) Resolve(ctx context.Context, a sdk.Artifact) (sdk.Artifact, error
 
 // Fetch stores the image of a pinned artifact. progress may be nil.
 func (s Store) Fetch(ctx context.Context, a sdk.Artifact, progress func(sdk.FetchProgress)) error {
-	if s.has(a.Digest) {
+	if s.isWhole(a.Digest) {
 		return nil
 	}
-	return s.add(func(d *draft) (err error) {
-		d.progress = progress
+	err := s.add(ctx, func(d *draft) (err error) {
+		d.progress, d.wanted = progress, a.Digest
 		d.origin, err = s.read(ctx, d, a.Source, sdk.SourceRule{})
 		if err != nil {
 			return err
@@ -113,15 +130,26 @@ func (s Store) Fetch(ctx context.Context, a sdk.Artifact, progress func(sdk.Fetc
 		}
 		return nil
 	})
+	if s.has(a.Digest) { // a guest needs only the disk
+		return nil
+	}
+	return err
 }
 
 // Import stores the output of Export.
 func (s Store) Import(ctx context.Context, pinned string, r io.Reader) error {
-	if s.has(pinned) {
+	if s.isWhole(pinned) {
 		return nil
 	}
-	return s.add(func(d *draft) error {
-		if err := d.addArchive(ctx, r); err != nil {
+	return s.add(ctx, func(d *draft) error {
+		export, image := bufio.NewReader(r), digest.Digest(pinned)
+		if head, _ := export.Peek(len(blobs.ExportPrefix)); string(head) == blobs.ExportPrefix {
+			return d.addLayers(func() (digest.Digest, error) {
+				return image, d.layers.Import(ctx, image, d.counted(export), platform)
+			})
+		}
+
+		if err := d.addArchive(ctx, export); err != nil {
 			return err
 		}
 		if d.digest() != pinned {
@@ -132,35 +160,68 @@ func (s Store) Import(ctx context.Context, pinned string, r io.Reader) error {
 }
 
 // add stores the image that fill writes, if it is valid.
-func (s Store) add(fill func(*draft) error) error {
+func (s Store) add(ctx context.Context, fill func(*draft) error) error {
 	dir, err := os.MkdirTemp(s.Dir, temporary)
 	if err != nil {
 		return durable.Explain(err, s.Dir)
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // Sweep tries again
-	d := &draft{dir: dir, limit: s.MaxSize, sums: map[string]digest.Digest{}}
-	if err := fill(d); err != nil {
+
+	d := &draft{dir: dir, limit: s.MaxSize, sums: map[string]digest.Digest{}, layers: s.layers()}
+	err = fill(d)
+	switch {
+	case d.container != "":
+		err = s.commitLayers(ctx, d, err)
+	case err == nil:
+		err = s.commit(d)
+	}
+	if err != nil {
 		return durable.Explain(err, s.Dir)
-	}
-	if _, err := inspect(dir); err != nil {
-		return err
-	}
-	if err := errors.Join(os.Chmod(dir, 0o755), durable.SyncDir(dir)); err != nil {
-		return err
-	}
-	if err := durable.Rename(dir, s.path(d.digest())); err != nil && !errors.Is(err, fs.ErrExist) {
-		return err
 	}
 	return s.recordOrigin(d.digest(), d.origin)
 }
 
-// Export writes an image as a tar archive.
+// commit makes a draft the directory of its image, in one step.
+func (s Store) commit(d *draft) error {
+	if _, err := inspect(d.dir); err != nil {
+		return err
+	}
+	if err := errors.Join(os.Chmod(d.dir, 0o755), durable.SyncDir(d.dir)); err != nil {
+		return err
+	}
+	if err := durable.Rename(d.dir, s.path(d.digest())); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return nil
+}
+
+// Export writes an image as a tar archive, and verifies it. Otherwise a backup could have a disk that no node imports.
 func (s Store) Export(pinned string, w io.Writer) error {
 	i, err := s.Open(pinned)
 	if err != nil {
 		return err
 	}
-	return writeArchive(w, i.Disk, i.Initramfs, i.Kernel)
+	if i.Process != nil {
+		return s.layers().Export(digest.Digest(pinned), w)
+	}
+
+	archive, written := tar.NewWriter(w), draft{sums: map[string]digest.Digest{}}
+	for _, path := range []string{i.Disk, i.Initramfs, i.Kernel} {
+		if path == "" {
+			continue
+		}
+		sum := digest.SHA256.Digester()
+		if err := exportPart(archive, path, sum.Hash()); err != nil {
+			return err
+		}
+		written.sums[filepath.Base(path)] = sum.Digest()
+	}
+
+	// Guests may be using it, so only an operator removes it.
+	if written.digest() != pinned {
+		return fmt.Errorf("%s is damaged: remove that directory, and the node fetches the image again", s.path(pinned))
+	}
+	return archive.Close()
 }
 
 // writeArchive writes files as a tar archive. It skips empty paths.
@@ -170,14 +231,14 @@ func writeArchive(w io.Writer, paths ...string) error {
 		if path == "" {
 			continue
 		}
-		if err := exportPart(archive, path); err != nil {
+		if err := exportPart(archive, path, io.Discard); err != nil {
 			return err
 		}
 	}
 	return archive.Close()
 }
 
-func exportPart(archive *tar.Writer, path string) error {
+func exportPart(archive *tar.Writer, path string, also io.Writer) error {
 	file, err := os.Open(path)
 	if err != nil {
 		return err
@@ -190,7 +251,7 @@ func exportPart(archive *tar.Writer, path string) error {
 	if err := archive.WriteHeader(&tar.Header{Name: info.Name(), Size: info.Size(), Mode: 0o644}); err != nil {
 		return err
 	}
-	_, err = io.Copy(archive, file)
+	_, err = io.Copy(archive, io.TeeReader(file, also))
 	return err
 }
 
@@ -215,6 +276,11 @@ func (s Store) Prune(keep []string) (freed int64, err error) {
 		if err := errors.Join(durable.Rename(s.path(pinned), removed), os.RemoveAll(removed)); err != nil {
 			return freed, err
 		}
+		ofLayers, err := s.layers().Remove(digest.Digest(pinned))
+		if err != nil {
+			return freed, err
+		}
+		freed += ofLayers
 	}
 	return freed, nil
 }
@@ -227,5 +293,5 @@ func (s Store) Sweep() error {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(s.Dir, entry.Name())))
 		}
 	}
-	return err
+	return errors.Join(err, s.sweepLayers())
 }

@@ -12,9 +12,22 @@ report_prepared() {
   echo prepared >"$(find_port prepared)"
 }
 
-mount_volume() { # TAG PATH OPTIONS
+set_hostname() { # NAME
+  echo "$1" >/etc/hostname
+  echo "$1" >/proc/sys/kernel/hostname
+  echo "127.0.1.1 $1" >>/etc/hosts
+}
+
+# A new volume belongs to root. With USER, it gets the owner that the image has at its path, or else that user. With
+# "all", the user also gets a volume that root has filled.
+mount_volume() { # TAG PATH OPTIONS [USER all|empty]
   mkdir -p "$2"
+  [ $# = 3 ] || owner=$(stat -L -c +%u:+%g "$2")
   mount -t virtiofs -o "$3" "$1" "$2"
+  [ $# != 3 ] && [ "$(stat -L -c %u "$2")" = 0 ] || return 0
+
+  [ "$5" = empty ] && [ "${owner%:*}" != +0 ] || owner=$4
+  [ "$5" = empty ] && [ -n "$(find "$2/." -mindepth 1 -print -quit)" ] || chown -hR "$owner" "$2/."
 }
 
 # The content stays in /run, which is in memory, so that no secret reaches a disk.

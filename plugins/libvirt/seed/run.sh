@@ -35,9 +35,11 @@ for stream in stdout stderr; do
 done
 
 cd /
+signal=TERM
+[ ! -e $seed/signal ] || signal=$(cat $seed/signal)
 (set -a && . $seed/env && . /run/instar/seed/command) </dev/null >/run/instar/stdout 2>/run/instar/stderr &
 child=$!
-trap 'trap "" TERM; stopping=1; kill -TERM $child' TERM
+trap 'trap "" TERM; stopping=1; kill -$signal $child' TERM
 stopping=
 wait $child
 status=$?

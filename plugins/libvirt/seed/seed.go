@@ -19,6 +19,7 @@ import (
 	"github.com/diskfs/go-diskfs/backend/file"
 	"github.com/diskfs/go-diskfs/filesystem/iso9660"
 
+	"github.com/instarhq/instar/plugins/libvirt/rootfs"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -42,21 +43,25 @@ type Seed map[string][]byte
 // VolumeTag returns the name under which the guest finds volume number n.
 func VolumeTag(n int) string { return "volume" + strconv.Itoa(n) }
 
-// New returns the seed of an instance that runs spec.Command. ports has the numbers of its ports in the guest.
-func New(spec sdk.InstanceSpec, ports map[string]int, userData string) (Seed, error) {
-	hostname := strings.Trim(strings.NewReplacer(".", "-", "_", "-").Replace(spec.ID[max(0, len(spec.ID)-63):]), "-")
+// New returns the seed of an instance that runs spec.Command. ports has the numbers of its ports in the guest. p is
+// nil unless the disk was made from a container image.
+func New(spec sdk.InstanceSpec, ports map[string]int, userData string, p *rootfs.Process) (Seed, error) {
 	s := Seed{
-		"meta-data": fmt.Appendf(nil, "instance-id: %q\nlocal-hostname: %q\n", spec.ID, hostname),
+		"meta-data": fmt.Appendf(nil, "instance-id: %q\nlocal-hostname: %q\n", spec.ID, hostnameOf(spec.ID)),
 		"run":       []byte(runScript),
 		"ports":     []byte(portsScript),
 	}
-	return s, cmp.Or(s.addEnv(spec, ports), s.addCommand(spec, ports), s.addMounts(spec),
+	return s, cmp.Or(s.addEnv(spec, ports, p), s.addCommand(spec, ports, p), s.addMounts(spec, p),
 		s.addUserData(userData, ports, spec.ID))
 }
 
+func hostnameOf(id string) string {
+	return strings.Trim(strings.NewReplacer(".", "-", "_", "-").Replace(id[max(0, len(id)-63):]), "-")
+}
+
 // addEnv adds the environment in a format that both sh and systemd's EnvironmentFile read.
-func (s Seed) addEnv(spec sdk.InstanceSpec, ports map[string]int) error {
-	env := map[string]string{}
+func (s Seed) addEnv(spec sdk.InstanceSpec, ports map[string]int, p *rootfs.Process) error {
+	env, _ := imageEnv(p)
 	for name, text := range spec.Env {
 		if !variableName.MatchString(name) {
 			return sdk.InvalidConfig("env."+name, "a name has only letters, digits and _, and does not begin with a digit")
@@ -82,19 +87,22 @@ func (s Seed) addEnv(spec sdk.InstanceSpec, ports map[string]int) error {
 	return nil
 }
 
-func (s Seed) addCommand(spec sdk.InstanceSpec, ports map[string]int) error {
-	if len(spec.Command) == 0 {
-		return nil
-	}
-	words := []string{"exec"}
+func (s Seed) addCommand(spec sdk.InstanceSpec, ports map[string]int, p *rootfs.Process) error {
+	var words []string
 	for n, text := range spec.Command {
 		word, err := sdk.Expand(text, ports, spec.ID)
 		if err := cmp.Or(err, checkValue(word)); err != nil {
 			return sdk.InvalidConfig(fmt.Sprintf("command[%d]", n), "%w", err)
 		}
-		words = append(words, quote(word))
+		words = append(words, word)
 	}
-	s["command"] = []byte(strings.Join(words, " ") + "\n")
+
+	switch {
+	case p != nil:
+		s.addProcess(p, words, hostnameOf(spec.ID))
+	case len(words) > 0:
+		s["command"] = []byte("exec " + quoteAll(words) + "\n")
+	}
 	return nil
 }
 
@@ -105,8 +113,11 @@ func checkValue(value string) error {
 	return nil
 }
 
-func (s Seed) addMounts(spec sdk.InstanceSpec) error {
+func (s Seed) addMounts(spec sdk.InstanceSpec, p *rootfs.Process) error {
 	script := []byte(prepareScript)
+	if p != nil {
+		script = fmt.Appendf(script, "set_hostname %s\n", quote(hostnameOf(spec.ID)))
+	}
 	for n, v := range spec.Volumes {
 		path := strings.TrimPrefix(v.Path, "/")
 		if !isInside(path) {
@@ -116,7 +127,7 @@ func (s Seed) addMounts(spec sdk.InstanceSpec) error {
 		if v.ReadOnly {
 			options = "ro"
 		}
-		script = fmt.Appendf(script, "mount_volume %s %s %s\n", VolumeTag(n), quote("/"+path), options)
+		script = fmt.Appendf(script, "mount_volume %s %s %s%s\n", VolumeTag(n), quote("/"+path), options, volumeOwner(p, v))
 	}
 	for n, m := range spec.Mounts {
 		if !isInside(m.Path) {
@@ -128,6 +139,9 @@ func (s Seed) addMounts(spec sdk.InstanceSpec) error {
 		}
 		s[name] = m.Data
 		script = fmt.Appendf(script, "install_file %s %s %o\n", name, quote("/"+m.Path), cmp.Or(m.Mode&0o777, mode))
+		if p != nil && m.Secret {
+			script = fmt.Appendf(script, "chown %s /run/instar/files/%s\n", ownerOf(p), name)
+		}
 	}
 	s["prepare"] = script
 	return nil
@@ -141,6 +155,14 @@ var escaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`")
 
 // quote returns text as one word of a shell script.
 func quote(text string) string { return `"` + escaper.Replace(text) + `"` }
+
+func quoteAll(words []string) string {
+	quoted := make([]string, len(words))
+	for i, word := range words {
+		quoted[i] = quote(word)
+	}
+	return strings.Join(quoted, " ")
+}
 
 // Write writes the disk as an ISO 9660 image. Its temporary files are in the same directory.
 func (s Seed) Write(path string) (err error) {

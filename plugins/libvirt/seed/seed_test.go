@@ -14,7 +14,7 @@ import (
 
 func TestUserData(t *testing.T) {
 	s, err := New(sdk.InstanceSpec{ID: "web-1"}, map[string]int{"http": 80},
-		"\ufeff#cloud-config\r\nruncmd:\r\n- größe ${HOME} ${port.http}\r\n")
+		"\ufeff#cloud-config\r\nruncmd:\r\n- größe ${HOME} ${port.http}\r\n", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +34,8 @@ func TestInvalidUserData(t *testing.T) {
 	for _, text := range []string{
 		"# cloud-config\na: b", "#cloud-config\na: [", "#cloud-config\n- a", "#!/bin/sh\n${port.other}",
 	} {
-		if _, err := New(sdk.InstanceSpec{ID: "web-1"}, nil, text); !strings.HasPrefix(fmt.Sprint(err), "user_data: ") {
+		_, err := New(sdk.InstanceSpec{ID: "web-1"}, nil, text, nil)
+		if !strings.HasPrefix(fmt.Sprint(err), "user_data: ") {
 			t.Errorf("%q: got %v", text, err)
 		}
 	}

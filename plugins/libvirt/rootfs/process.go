@@ -1,0 +1,100 @@
+package rootfs
+
+import (
+	"bytes"
+	"cmp"
+	"io"
+	"os"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/moby/sys/signal"
+	"github.com/moby/sys/user"
+	oci "github.com/opencontainers/image-spec/specs-go/v1"
+)
+
+// maxAccounts limits how much of /etc/passwd and /etc/group is read.
+const maxAccounts = 1 << 20
+
+// Process is what the Dockerfile says about the program of an image. It is stored beside the disk.
+type Process struct {
+	Entrypoint []string `json:"entrypoint,omitempty"`
+	Command    []string `json:"command,omitempty"`
+	Env        []string `json:"env,omitempty"` // NAME=VALUE
+	Dir        string   `json:"dir"`
+	StopSignal int      `json:"stop_signal,omitempty"` // 0: SIGTERM
+
+	UID    int    `json:"uid"`
+	GID    int    `json:"gid"`
+	Groups []int  `json:"groups,omitempty"`
+	Home   string `json:"home"`
+
+	Ports        []int    `json:"ports,omitempty"` // of TCP, sorted
+	Volumes      []string `json:"volumes,omitempty"`
+	HasCloudInit bool     `json:"has_cloud_init,omitempty"`
+}
+
+func (t *tree) readProcess(c *oci.ImageConfig) (*Process, error) {
+	account, err := user.GetExecUser(c.User, &user.ExecUser{Home: "/"}, t.head("/etc/passwd"), t.head("/etc/group"))
+	if err != nil {
+		return nil, refuse("USER %.80q of the image is not in its /etc/passwd and /etc/group", c.User)
+	}
+	p := &Process{
+		Entrypoint: c.Entrypoint, Command: c.Cmd, Env: c.Env, Dir: path.Join("/", c.WorkingDir),
+		UID: account.Uid, GID: account.Gid, Groups: account.Sgids, Home: cmp.Or(account.Home, "/"),
+		HasCloudInit: t.file("/usr/bin/cloud-init") != "",
+	}
+
+	// systemd is running already. The shell of a base image would end at once, and the guest with it.
+	if isInit(p.Entrypoint) || isInit(p.Command) {
+		p.Entrypoint, p.Command = nil, nil
+	}
+	if len(p.Entrypoint) == 0 && isShell(p.Command) {
+		p.Command = nil
+	}
+
+	if c.StopSignal != "" && len(p.Entrypoint)+len(p.Command) > 0 {
+		number, err := signal.ParseSignal(c.StopSignal)
+		if err != nil {
+			return nil, refuse("STOPSIGNAL %.80q of the image is not a signal", c.StopSignal)
+		}
+		p.StopSignal = int(number)
+	}
+
+	for exposed := range c.ExposedPorts {
+		if number, err := strconv.Atoi(strings.TrimSuffix(exposed, "/tcp")); err == nil {
+			p.Ports = append(p.Ports, number)
+		}
+	}
+	for dir := range c.Volumes {
+		p.Volumes = append(p.Volumes, path.Join("/", dir))
+	}
+	slices.Sort(p.Ports)
+	slices.Sort(p.Volumes)
+	return p, nil
+}
+
+// isInit also knows the shell form of a Dockerfile: CMD /sbin/init.
+func isInit(command []string) bool {
+	if len(command) == 3 && command[1] == "-c" {
+		command = strings.Fields(command[2])
+	}
+	inits := []string{"/sbin/init", "/lib/systemd/systemd", "/bin/systemd"}
+	return len(command) > 0 && slices.Contains(inits, strings.TrimPrefix(command[0], "/usr"))
+}
+
+func isShell(command []string) bool {
+	return len(command) == 1 && slices.Contains([]string{"sh", "bash"}, path.Base(command[0]))
+}
+
+// head returns the beginning of a file, which is empty if the image lacks it.
+func (t *tree) head(name string) io.Reader {
+	var text bytes.Buffer
+	if file, err := os.Open(t.file(name)); err == nil {
+		_, _ = text.ReadFrom(io.LimitReader(file, maxAccounts)) // a user that is not found is refused
+		_ = file.Close()
+	}
+	return &text
+}
