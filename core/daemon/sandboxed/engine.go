@@ -29,14 +29,34 @@ func startEngine(ctx context.Context, dir string, networks []string) error {
 	if err := os.WriteFile(config, []byte("{}"), 0o600); err != nil {
 		return err
 	}
-	log, err := os.Create(filepath.Join(dir, "dockerd.log"))
+
+	cmd := exec.Command("dockerd", "--config-file", config, "--data-root", filepath.Join(dir, "docker"),
+		"--exec-opt", "native.cgroupdriver=cgroupfs", "--log-level", "warn")
+	answers := func(ctx context.Context) bool { return askEngine(ctx, http.MethodGet, "/_ping", "") == nil }
+	if err := startBackend(ctx, dir, cmd, answers); err != nil {
+		return err
+	}
+
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(networks))) {
+		if slices.Contains(unsaved.BuiltInNetworks, name) {
+			continue
+		}
+		if err := askEngine(ctx, http.MethodPost, "/networks/create", fmt.Sprintf(`{"Name":%q}`, name)); err != nil {
+			return fmt.Errorf("create the network %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// startBackend starts a daemon with a log in dir, and waits until it answers.
+func startBackend(ctx context.Context, dir string, cmd *exec.Cmd, answers func(context.Context) bool) error {
+	name := cmd.Args[0]
+	log, err := os.Create(filepath.Join(dir, name+".log"))
 	if err != nil {
 		return err
 	}
 	defer func() { _ = log.Close() }() // the child has its own
 
-	cmd := exec.Command("dockerd", "--config-file", config, "--data-root", filepath.Join(dir, "docker"),
-		"--exec-opt", "native.cgroupdriver=cgroupfs", "--log-level", "warn")
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := cmd.Start(); err != nil {
 		return err
@@ -48,18 +68,9 @@ func startEngine(ctx context.Context, dir string, networks []string) error {
 		_ = cmd.Wait() // its log says why
 		cancel()
 	}()
-	if until(ctx, func() bool { return askEngine(ctx, http.MethodGet, "/_ping", "") == nil }) != nil {
+	if until(ctx, func() bool { return answers(ctx) }) != nil {
 		text, _ := os.ReadFile(log.Name()) // only shown
-		return fmt.Errorf("dockerd does not start in the sandbox: %s", bytes.TrimSpace(text[max(0, len(text)-600):]))
-	}
-
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(networks))) {
-		if slices.Contains(unsaved.BuiltInNetworks, name) {
-			continue
-		}
-		if err := askEngine(ctx, http.MethodPost, "/networks/create", fmt.Sprintf(`{"Name":%q}`, name)); err != nil {
-			return fmt.Errorf("create the network %s: %w", name, err)
-		}
+		return fmt.Errorf("%s does not start in the sandbox: %s", name, bytes.TrimSpace(text[max(0, len(text)-600):]))
 	}
 	return nil
 }

@@ -126,10 +126,17 @@ func addAddresses(ctx context.Context, specs []core.Spec) error {
 	}
 
 	for address := range addresses {
-		out, err := exec.CommandContext(ctx, "ip", "address", "add", address.String(), "dev", "lo").CombinedOutput()
-		if err != nil {
-			return fmt.Errorf("add the address %s with ip of iproute2: %w: %s", address, err, bytes.TrimSpace(out))
+		if err := addAddress(ctx, address.String()); err != nil {
+			return err
 		}
+	}
+	return nil
+}
+
+func addAddress(ctx context.Context, address string) error {
+	out, err := exec.CommandContext(ctx, "ip", "address", "replace", address, "dev", "lo").CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("add the address %s with ip of iproute2: %w: %s", address, err, bytes.TrimSpace(out))
 	}
 	return nil
 }

@@ -58,7 +58,7 @@ func (r *run) isProcess(s *core.Spec) bool { return r.Drivers.Of(s).Can(core.Cap
 func (r *run) startTargets(ctx context.Context, specs []core.Spec) ([]daemon.Target, error) {
 	used := map[*core.Driver][]core.Spec{}
 	for _, s := range r.plan { // the data of a service is restored also if it does not run
-		if d := r.Drivers.Of(&s.Spec); drill.CanRun(d) && !d.Can(core.CapContainers) {
+		if d := r.Drivers.Of(&s.Spec); drill.CanRun(d) && !d.Can(core.CapContainers) && !d.Can(core.CapGuests) {
 			used[d] = nil
 		}
 	}
@@ -78,6 +78,14 @@ func (r *run) startTargets(ctx context.Context, specs []core.Spec) ([]daemon.Tar
 		decode := func([]core.Attribute, bool) (json.RawMessage, error) { return json.Marshal(config) }
 		targets = append(targets, daemon.Target{Kind: core.DriverCompute, Driver: d.Name, Name: "local", Decode: decode})
 	}
+
+	if slices.ContainsFunc(specs, func(s core.Spec) bool { return r.Drivers.Of(&s).Can(core.CapGuests) }) {
+		r.say("starting libvirt")
+		if err := startHypervisor(ctx, r.Dir); err != nil {
+			return nil, err
+		}
+	}
+
 	if networks == nil {
 		return targets, nil
 	}
@@ -104,6 +112,8 @@ func (r *run) targetConfig(d *core.Driver, specs []core.Spec) map[string]any {
 			config[a.Name] = lists[a.Name]
 		case a.Name == "uid_range" && d.Can(core.CapProcesses):
 			config[a.Name] = r.userIDs()
+		case guestTarget[a.Name] != "" && d.Can(core.CapGuests):
+			config[a.Name] = guestTarget[a.Name]
 		}
 	}
 	return config

@@ -94,6 +94,9 @@ func (all Drivers) WhyUntestable(s *core.Spec) string {
 			return "drills of this version do not know its attribute " + name
 		}
 	}
+	if d.Can(core.CapGuests) && Hypervisor() == "" {
+		return "the machine of the drill has no libvirt with QEMU"
+	}
 	if !d.Can(core.CapContainers) {
 		return ""
 	}
@@ -106,6 +109,20 @@ func (all Drivers) WhyUntestable(s *core.Spec) string {
 	}
 	if _, err := exec.LookPath("dockerd"); err != nil {
 		return "the machine of the drill has no dockerd"
+	}
+	return ""
+}
+
+// Hypervisor returns the daemon of libvirt with which this machine can run guests; empty: it has none.
+func Hypervisor() string {
+	isMissing := func(program string) bool {
+		_, err := exec.LookPath(program)
+		return err != nil
+	}
+	for _, daemon := range []string{"libvirtd", "virtqemud"} {
+		if !slices.ContainsFunc([]string{daemon, "virtlogd", "qemu-img"}, isMissing) {
+			return daemon
+		}
 	}
 	return ""
 }
