@@ -163,7 +163,7 @@ func (x *Exchange) copyOne(ctx context.Context, key artifactKey) error {
 	defer cancel()
 	ctx, done := scanner.WithRoom(ctx, x.DataDir)
 	defer done()
-	err := x.Export(ctx, key.driver, key.digest, io.Discard)
+	err := x.exportFromAnyNode(ctx, key.driver, key.digest, io.Discard)
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)
 	}

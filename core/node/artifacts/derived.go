@@ -2,6 +2,7 @@ package artifacts
 
 import (
 	"context"
+	"io"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/driverhost"
@@ -15,6 +16,17 @@ func (x *Exchange) Fetch(ctx context.Context, compute core.Compute, artifact cor
 		return err
 	}
 	return driverhost.Error(driver.Fetch(ctx, driverhost.Artifact(artifact), nil))
+}
+
+// ImportDerived implements derive.Artifacts.
+func (x *Exchange) ImportDerived(ctx context.Context, compute core.Compute, digest core.Digest, r io.Reader) error {
+	keeper, err := x.keeper(compute.Driver, compute.Target)
+	if err != nil {
+		return driverhost.Error(err)
+	}
+
+	x.notePinned(compute.Driver, digest)
+	return driverhost.Error(keeper.ImportArtifact(ctx, string(digest), r))
 }
 
 // PinDerived implements derive.Artifacts. The driver gets no source rule, because a command of the node's configuration

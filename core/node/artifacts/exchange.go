@@ -147,9 +147,22 @@ func (x *Exchange) Needed(parts core.SnapshotParts) []core.SnapshotArtifact {
 // Export implements snapshot.Artifacts. The artifact comes from this node's driver, which fetches it first if
 // necessary, or from another node.
 func (x *Exchange) Export(ctx context.Context, driver string, digest core.Digest, w io.Writer) error {
-	return x.nameVolumes(artifactKey{driver, digest}, x.exportFromAnyNode(ctx, driver, digest, w))
+	key, out := artifactKey{driver, digest}, &counted{w: w}
+
+	// This node may have no room for a disk, so it passes on that of another one.
+	if x.hasGuests(driver) {
+		err := x.export(ctx, key, out)
+		if out.n == 0 {
+			err = x.passOn(ctx, key, out)
+		}
+		if out.n > 0 {
+			return driverhost.Error(err)
+		}
+	}
+	return x.nameVolumes(key, x.exportFromAnyNode(ctx, driver, digest, w))
 }
 
+// exportFromAnyNode leaves a copy on this node, if that has the driver.
 func (x *Exchange) exportFromAnyNode(ctx context.Context, driver string, digest core.Digest, w io.Writer) error {
 	key := artifactKey{driver, digest}
 	out := &counted{w: w}
@@ -164,7 +177,8 @@ func (x *Exchange) exportFromAnyNode(ctx context.Context, driver string, digest 
 		}
 		// Another node's copy of an image spares the registry, and the engine need not unpack it. It is also the only way
 		// if the engine has the image and the registry is gone.
-		if x.hasImages(driver) && x.supplyTarget(ctx, target, key) == nil {
+		isImage := x.hasImages(driver) || x.hasGuests(driver)
+		if isImage && x.supplyTarget(ctx, target, key) == nil {
 			return driverhost.Error(x.export(ctx, key, out))
 		}
 		artifact := state.RollbackArtifacts(x.State.View())[driver][digest]
@@ -175,13 +189,18 @@ func (x *Exchange) exportFromAnyNode(ctx context.Context, driver string, digest 
 	if len(x.targets(driver)) > 0 {
 		return driverhost.Error(err)
 	}
-	return driverhost.Error(x.fromOthers(ctx, key, func(r io.Reader) error {
+	return driverhost.Error(x.passOn(ctx, key, out))
+}
+
+// passOn writes the artifact of another node, and keeps no copy.
+func (x *Exchange) passOn(ctx context.Context, key artifactKey, out *counted) error {
+	return x.fromOthers(ctx, key, func(r io.Reader) error {
 		if out.n > 0 {
 			return sdk.Unavailable(0, "the transfer from another node was interrupted")
 		}
 		_, err := io.Copy(out, r)
 		return err
-	}))
+	})
 }
 
 // export writes an artifact of this node. If the node does not have it, export writes nothing and returns NotFound.
@@ -224,4 +243,9 @@ func (c *counted) Write(data []byte) (int, error) {
 // hasImages reports whether the artifacts of a driver are images of a container engine.
 func (x *Exchange) hasImages(driver string) bool {
 	return state.ComputeCan(x.State.View(), driver, core.CapContainers)
+}
+
+// hasGuests reports whether the artifacts of a driver are images of virtual machines.
+func (x *Exchange) hasGuests(driver string) bool {
+	return state.ComputeCan(x.State.View(), driver, core.CapGuests)
 }

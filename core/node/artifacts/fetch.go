@@ -90,7 +90,8 @@ func (x *Exchange) supply(ctx context.Context, keeper sdk.ArtifactKeeper, key ar
 	}
 	use := func(r io.Reader) error { return keeper.ImportArtifact(ctx, string(key.digest), r) }
 	err := x.fromOthers(ctx, key, use)
-	if err == nil || key.driver != core.ImageDriver {
+	hasOwnPart := key.driver == core.ImageDriver || x.hasGuests(key.driver)
+	if err == nil || !hasOwnPart {
 		return err
 	}
 	switch found, backupErr := x.ReadBackup(ctx, key.digest, use); {

@@ -8,20 +8,27 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/backupindex"
 	"github.com/instarhq/instar/core/platform/restic"
+	"github.com/instarhq/instar/core/state"
 )
 
-func isImage(a core.SnapshotArtifact) bool { return a.Driver == core.ImageDriver }
+// isImage reports whether an artifact gets a part of its own. Older members look for a disk only in the state file.
+func (n notingExporter) isImage(a core.SnapshotArtifact) bool {
+	if state.ComputeCan(n.view, a.Driver, core.CapGuests) {
+		return state.CheckLevel(n.view, "a streamed disk", core.LevelLasting) == nil
+	}
+	return a.Driver == core.ImageDriver
+}
 
 // Needed leaves the images out of the state file, because the leader's disk would need room for all of them at once.
 func (n notingExporter) Needed(parts core.SnapshotParts) []core.SnapshotArtifact {
-	return slices.DeleteFunc(n.Artifacts.Needed(parts), isImage)
+	return slices.DeleteFunc(n.Artifacts.Needed(parts), n.isImage)
 }
 
 // saveImages streams each image into a part of its own, and returns the bytes that were new to the repository.
 func (r *runner) saveImages(ctx context.Context, repository *restic.Repository, n notingExporter) (added int64) {
 	b := n.backup
 	for _, a := range n.Artifacts.Needed(core.SnapshotParts{Artifacts: true}) {
-		if !isImage(a) {
+		if !n.isImage(a) {
 			continue
 		}
 		saved, err := repository.Backup(ctx, restic.Source{

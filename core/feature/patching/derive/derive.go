@@ -57,6 +57,8 @@ type Artifacts interface {
 	Fetch(ctx context.Context, compute core.Compute, artifact core.Artifact) error
 	// Export writes an artifact as the driver keeps it.
 	Export(ctx context.Context, driver string, digest core.Digest, w io.Writer) error
+	// ImportDerived gives a target what Export has written for another driver.
+	ImportDerived(ctx context.Context, compute core.Compute, digest core.Digest, r io.Reader) error
 	// PinDerived gives a target the result of the command.
 	PinDerived(ctx context.Context, compute core.Compute, source string) (core.Digest, error)
 }
@@ -83,9 +85,15 @@ func (r *Runner) Types(compute core.Compute) ([]string, error) {
 		return nil, nil
 	case compute.Driver == core.ImageDriver:
 		return []string{"deb", "apk", "rpm"}, nil
+	case r.borrowsEngine(compute.Driver):
+		return r.Types(core.Compute{Driver: core.ImageDriver})
 	}
-	return nil, fmt.Errorf("the configuration of the leader %s has no block derive %q with a command; %s",
-		r.Node, compute.Driver, nodesettings.CommandHint("derive "+setting.Value(compute.Driver)))
+	return nil, r.lacksCommand(compute.Driver)
+}
+
+func (r *Runner) lacksCommand(driver string) error {
+	return fmt.Errorf("the configuration of the leader %s has no block derive %q with a command; %s",
+		r.Node, driver, nodesettings.CommandHint("derive "+setting.Value(driver)))
 }
 
 func (r *Runner) findTarget(driver, name string) (datadir.Target, error) {
@@ -105,13 +113,18 @@ func (r *Runner) Derive(ctx context.Context, request Request) (core.Artifact, er
 	}
 	defer func() { _ = os.RemoveAll(r.Dir) }() // the next start of the daemon deletes what remains
 
-	timeout := cmp.Or(r.Commands[request.Driver].Timeout, defaultTimeout)
+	work, driver := r.derive, request.Driver
+	if r.borrowsEngine(driver) {
+		work, driver = r.deriveInEngine, core.ImageDriver
+	}
+
+	timeout := cmp.Or(r.Commands[driver].Timeout, defaultTimeout)
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("it took longer than the timeout of %s", timeout))
 	defer cancel()
 	ctx, done := scanner.WithRoom(ctx, r.Dir)
 	defer done()
 
-	derived, err := r.derive(ctx, request)
+	derived, err := work(ctx, request)
 	if err != nil {
 		return core.Artifact{}, cmp.Or(context.Cause(ctx), err)
 	}

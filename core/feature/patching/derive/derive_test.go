@@ -26,6 +26,11 @@ func (texts) Export(_ context.Context, _ string, digest core.Digest, w io.Writer
 	return err
 }
 
+func (texts) ImportDerived(_ context.Context, _ core.Compute, _ core.Digest, r io.Reader) error {
+	_, err := io.Copy(io.Discard, r)
+	return err
+}
+
 func (texts) PinDerived(_ context.Context, _ core.Compute, source string) (core.Digest, error) {
 	return core.Digest(source), nil
 }
@@ -65,5 +70,24 @@ func TestCommand(t *testing.T) {
 		if _, err := os.Stat(r.Dir); err == nil {
 			t.Errorf("%s: its directory is left", c.script)
 		}
+	}
+}
+
+func TestGuestNeedsAnEngineAndLayers(t *testing.T) {
+	r := Runner{
+		Node: "n1", Dir: t.TempDir(), Artifacts: texts{},
+		Targets: []datadir.Target{{Kind: core.DriverCompute, Driver: "libvirt", Name: "local"}},
+		Drivers: func() []core.Driver {
+			return []core.Driver{{Kind: core.DriverCompute, Name: "libvirt", Capabilities: []string{core.CapLayers}}}
+		},
+	}
+	if _, err := r.Types(core.Compute{Driver: "libvirt"}); !strings.Contains(fmt.Sprint(err), "no target docker") {
+		t.Errorf("without an engine: %v", err)
+	}
+
+	r.Targets = append(r.Targets, datadir.Target{Kind: core.DriverCompute, Driver: "docker", Name: "local"})
+	_, err := r.Derive(t.Context(), Request{Driver: "libvirt", Parent: core.Artifact{Digest: "disk of another tool"}})
+	if !strings.Contains(fmt.Sprint(err), `no block derive "libvirt"`) {
+		t.Errorf("a disk: %v", err)
 	}
 }

@@ -84,6 +84,29 @@ choose_apt() {
   fail "the mirror offers no upgrade of $(words "$deb")"
 }
 
+# installed PATTERN prints the names of installed packages.
+installed() { dpkg-query -W -f '${db:Status-Status} ${Package}\n' "$1" 2>/dev/null | sed -n 's/^installed //p'; }
+
+# releases prints the release of each kernel in a list of packages, such as 6.1.0-9-cloud-amd64.
+releases() { sed -n 's/-unsigned//; s/^linux-image-\([0-9]\)/\1/p'; }
+
+# A fixed kernel is a package with another name. It comes with the upgrade of one such as linux-image-cloud-amd64.
+follow_kernels() {
+  vulnerable=$(echo "$deb" | releases)
+  [ -n "$vulnerable" ] || return 0
+  kernels=$(installed 'linux-image-*' | releases)
+  for name in $(installed 'linux-image-[a-z]*'); do deb=$deb$IFS$name; done
+}
+
+# A vulnerable kernel counts as long as it is installed. It stays unless a new one has come.
+purge_kernels() {
+  [ -n "$vulnerable" ] && installed 'linux-image-*' | releases | grep -qFxv "$kernels" || return 0
+  for release in $vulnerable; do
+    logged dpkg --purge $(installed "linux-*-$release") $(installed "linux-image-$release-unsigned") ||
+      fail "the old kernel $release cannot be removed: $(complaint)"
+  done
+}
+
 upgrade_apt() {
   mkdir -p $work/lists/partial $work/archives/partial
   printf '%s\n' "${APT_SOURCES-}" >$work/sources.list
@@ -92,6 +115,7 @@ upgrade_apt() {
     fail "the mirror cannot be read: $(complaint)"
   fi
 
+  follow_kernels
   choose_apt
 
   # A package must not start its daemon.
@@ -101,6 +125,7 @@ upgrade_apt() {
     install $wanted || fail "apt cannot upgrade $(words "$deb"): $(complaint)"
   rm -f $policy
   [ -z "$volumes" ] || check_volumes "$(dpkg-query -L $(sed -n 's/^Unpacking \([^ ]*\) .*/\1/p' $work/log))"
+  purge_kernels
 }
 
 upgrade_apk() {
