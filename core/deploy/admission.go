@@ -81,7 +81,8 @@ type proposed struct {
 	spec     *core.Spec // nil: it runs nothing
 	scale    *core.ScaleSpec
 	patch    *core.PatchSpec
-	served   bool // the revision has had the traffic before
+	image    *core.Image // nil: unknown
+	served   bool        // the revision has had the traffic before
 
 	startWithout []string          // as in core.Declared
 	adopt        map[string]string // as in core.Declared
@@ -94,7 +95,7 @@ func (p *proposal) addSet(set core.Set, plan *core.Plan) {
 	for i := range set.Services {
 		d, sp := &set.Services[i], &plan.Services[i]
 		p.services[i] = proposed{
-			name: d.Name, action: sp.Action, count: sp.Count, spec: &d.Spec, scale: d.Scale, patch: d.Patch,
+			name: d.Name, action: sp.Action, count: sp.Count, spec: &d.Spec, scale: d.Scale, patch: d.Patch, image: sp.Image,
 		}
 		p.services[i].startWithout, p.services[i].adopt = d.StartWithout, d.Adopt
 		if sp.Action == core.ActionReturn || sp.Action == core.ActionScale {

@@ -142,8 +142,7 @@ func (c promises) warnOfPatching() {
 		return
 	}
 
-	why := cmp.Or(c.driverLacks(sdk.CapContents, sdk.CapArtifacts),
-		c.targetLacks(func(u core.Unsupported) string { return u.Scan }))
+	why := cmp.Or(c.driverLacks(sdk.CapContents, sdk.CapArtifacts), c.targetLacks(support.ScanGap(s.image)))
 	if can(c.r, core.DriverCompute, s.spec.Compute.Driver, sdk.CapRecipes) {
 		why = support.RecipeGap
 	}

@@ -30,10 +30,14 @@ func WarnOfImage(sp *core.ServicePlan, s *core.Spec) (warnings []string) {
 	var config containerConfig
 	_ = json.Unmarshal(s.Compute.Config, &config) // another driver has other attributes
 
+	alternative := ", or add it to tmpfs"
+	if core.IsImplied(core.DriverCompute, s.Compute.Driver, core.CapGuests) {
+		alternative = ""
+	}
 	for _, dir := range sp.Image.Volumes {
 		if !config.mounts(s, dir) {
 			warnings = append(warnings, fmt.Sprintf("the image has VOLUME %s, and the data there is lost with each "+
-				"instance: declare a volume with path = %[1]q, or add it to tmpfs", dir))
+				"instance: declare a volume with path = %[1]q", dir)+alternative)
 		}
 	}
 	if sp.Action == core.ActionNone || sp.Action == core.ActionScale {

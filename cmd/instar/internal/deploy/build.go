@@ -153,12 +153,20 @@ func (b *builder) decide(ctx context.Context, image *imageBuild, nodes []core.No
 func (b *builder) checkDriver(ctx context.Context, image *imageBuild) error {
 	compute := image.users[0].Spec.Compute
 	driver, err := b.describe(ctx, compute)
-	takesImages := driver.Can(core.CapUploads) && driver.Can(core.CapContainers)
+	takesImages := driver.Can(core.CapUploads) && driver.TakesImages()
 	if err != nil || takesImages {
 		return err
 	}
+
+	hint := "push the image to a registry, name it in source, and remove the block"
+	switch {
+	case driver.Can(core.CapGuests):
+		hint = "the nodes need the driver of this version of instar: instar driver list"
+	case driver.Can(core.CapUploads):
+		hint = "name a file or a folder in source, and remove the block"
+	}
 	return ui.Failed("service %q has a build block, and the driver %s takes no images from a client",
-		image.name(), compute.Driver).WithHint("push the image to a registry, name it in source, and remove the block")
+		image.name(), compute.Driver).WithHint("%s", hint)
 }
 
 // doWithout handles an image that this machine cannot build. If an earlier command has built it, its old version must

@@ -30,12 +30,17 @@ type localSource struct {
 
 // describe returns enough of a driver to tell which uploads it takes.
 func (u *uploader) describe(ctx context.Context, compute core.Compute) (core.Driver, error) {
-	if compute.TakesUploads() {
-		return core.Driver{Kind: core.DriverCompute, Name: compute.Driver}, nil
+	// For guests, it depends on the version of the driver.
+	named := core.Driver{Kind: core.DriverCompute, Name: compute.Driver}
+	if compute.TakesUploads() && !named.Can(core.CapGuests) {
+		return named, nil
 	}
+
 	drivers, err := declaration.FetchDrivers(ctx, u.api)
-	driver, _ := drivers.Driver(core.DriverCompute, compute.Driver)
-	return driver, err
+	if driver, isKnown := drivers.Driver(core.DriverCompute, compute.Driver); isKnown {
+		return driver, err
+	}
+	return named, err
 }
 
 // findSource returns the source of a service on this machine. It returns nil for a kind of source that is never
@@ -48,7 +53,8 @@ func (u *uploader) findSource(ctx context.Context, spec *core.Spec) (*localSourc
 
 	source := spec.Artifact.Source
 	// A saved image can have another digest than the one in its name.
-	if driver.Can(core.CapContainers) && spec.Artifact.IsReference() && !strings.Contains(source, "@") {
+	isName := spec.Artifact.IsReference() && !strings.Contains(source, "@") && !strings.Contains(source, "://")
+	if driver.TakesImages() && isName {
 		return findImage(ctx, source)
 	}
 	if !filepath.IsAbs(source) {
