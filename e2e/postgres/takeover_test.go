@@ -23,6 +23,31 @@ func (s *site) deployExample(edits string) {
 	s.Inputs["archive"] = "true"
 }
 
+func TestTakeoverAfterASwitch(t *testing.T) {
+	soak.Only(t)
+	s := openSite(t, patroni.Options{Hasty: true})
+	s.deployExample("")
+	s.archiveSegment()
+	s.shell("cd ../old; ./recover pg pg-friday latest; ./switch pg-friday")
+	s.startWriter()
+
+	// A team that forgets its switch is warned.
+	s.Ensembles["pg-friday"] = "postgres = 17"
+	s.must(s.Declare())
+	s.wantWords(s.shell("instar plan . || true"), "to the OLDER ensemble pg")
+
+	s.shell(guide(t, "Deleting a database", "sh")[0])
+	s.must(s.Write("db.hcl", guide(t, "The steps", "hcl")[0]))
+	s.wantWords(s.shell(guide(t, "The steps", "sh")[0]), "archive pg-friday_1 restores to its end")
+	s.wantNoLoss("the takeover")
+
+	s.must(s.Write("shop.hcl", guide(t, "A second database", "hcl")[0]))
+	s.shell(`sh modules/postgres/new-key.sh | instar secret set shop-pg-key
+		echo other | instar secret set shop-pg-password; echo '# none' | instar secret set shop-pg-archive
+		instar apply . -yes; instar run shop-db -- psql app -c 'create table orders ()'`)
+	s.wantNoLoss("the second database")
+}
+
 func TestTakeoverOfContainersWithAPI2(t *testing.T) {
 	soak.Only(t)
 	s := openSite(t, patroni.Options{Docker: true, Hasty: true})
@@ -33,4 +58,12 @@ func TestTakeoverOfContainersWithAPI2(t *testing.T) {
 	s.Ensembles["pg"] += ", etcd_api = 2"
 	s.apply()
 	s.wantNoLoss("the takeover")
+
+	// The base backup is that of the example, and the WAL leads through the takeover.
+	chosen := s.markAndStop()
+	s.Ensembles["pg-friday"] = patroni.Recovery("pg_1", inIndia(chosen)) + ", etcd_api = 2"
+	s.apply()
+	s.Inputs["serve"] = `"pg-friday"`
+	s.apply()
+	s.must(s.CheckIsAt(t.Context(), chosen))
 }
