@@ -1,6 +1,7 @@
 // Command vm measures how long it takes to replace the virtual machines of a service. It compares instar with the
 // floor: copies of the same domains that virsh defines and starts. A replacement ends when all new guests answer and
 // all old ones have shut down. Both use the same private libvirtd, in turn, and the result is the median.
+// It also measures how long the driver takes to make a disk from a container image.
 package main
 
 import (
@@ -27,26 +28,35 @@ const (
 )
 
 func main() {
-	instances := flag.Int("instances", 10, "virtual machines of the service")
+	instances := flag.Int("instances", 10, "virtual machines of the service; 0: measure only disks")
 	rounds := flag.Int("rounds", 3, "replacements by each; the median counts")
-	report.ParseFlags("-instances 1 -rounds 1")
-	if *instances < 1 || *rounds < 1 {
-		fmt.Fprintln(os.Stderr, "bench-vm: -instances and -rounds must be at least 1")
+	more := flag.Int("more", 1024, "MiB by which the larger image is larger")
+	report.ParseFlags("-instances 1 -rounds 1 -more 1")
+	if *instances < 0 || *rounds < 1 {
+		fmt.Fprintln(os.Stderr, "bench-vm: -instances must be at least 0, and -rounds at least 1")
 		os.Exit(2)
 	}
-	if err := run(context.Background(), *instances, *rounds); err != nil {
+	if err := run(context.Background(), *instances, *rounds, *more); err != nil {
 		fmt.Fprintln(os.Stderr, "bench-vm:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, instances, rounds int) (err error) {
+func run(ctx context.Context, instances, rounds, more int) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(rounds)*limit)
 	defer cancel()
 	repository, err := node.Repository()
 	if err != nil {
 		return err
 	}
+	rows, err := measureDisks(ctx, repository, rounds, more)
+	if err != nil {
+		return err
+	}
+	if instances == 0 {
+		return report.Write(os.Stdout, "vm", rows)
+	}
+
 	h, err := hypervisor.Start(repository)
 	if err != nil {
 		return err
@@ -73,7 +83,6 @@ func run(ctx context.Context, instances, rounds int) (err error) {
 			fmt.Fprintf(os.Stderr, "round %d: %s: %.1f s\n", round+1, names[i], took[i][round])
 		}
 	}
-	var rows []report.Row
 	for i, name := range names {
 		at, median := fmt.Sprintf("blue_green %d", instances), report.Median(took[i])
 		rows = append(rows,

@@ -1,0 +1,89 @@
+package guests
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/instarhq/instar/e2e/harness"
+)
+
+// likeness is a project whose program describes its surroundings. It notes its stop signal in its volume.
+var likeness = map[string]string{
+	"Dockerfile": `FROM instar-site
+USER root
+RUN useradd -m -u 1234 -G audio app && mkdir -p /app/old && cd /app && echo a >a && ln a b && touch old/x gone
+RUN cd /app && rm -r gone old && mkdir old && touch old/y && ln -s /etc/passwd link && chown 7:8 a && chmod 4751 a
+COPY start /app/
+ENV WORD="größe \$HOME \"x\"" REPLACED=image
+USER app
+WORKDIR /app
+VOLUME /cache
+STOPSIGNAL SIGINT
+ENTRYPOINT ["sh", "start", "${port.http}"]
+CMD ["of the image"]
+`,
+	"start": `{
+  printf '<%s>\n' "$@" "$WORD" "$REPLACED" "$HOME" "$PATH"
+  id; pwd; umask; getent ahostsv4 localhost | head -n 1
+  find /app /usr/bin /usr/sbin ! -type d -printf '%p %m %U:%G %n %s %l\n' | sort | md5sum
+} >/tmp/alike
+[ -n "$INSTAR_INSTANCE" ] || exec cat /tmp/alike
+
+echo started >/dev/stdout
+cd /tmp; cat /etc/machine-id >index.html; cat /run/word >word; df -BG --output=size / >size; cp /etc/resolv.conf dns
+trap 'echo interrupted >/data/stop; exit' INT
+busybox httpd -f -p 8080 >/dev/null 2>&1 & wait
+`,
+	"twin.hcl": `secret "word" { services = ["twin"] }
+service "twin" {
+  count = 2
+  artifact {
+    build { context = "./" }
+  }
+  compute "libvirt" {
+    command   = ["of the", "service"]
+    disk_size = "20GiB"
+  }
+  env = { REPLACED = "service" }
+  mount "secret" {
+    secret = "word"
+    path   = "run/word"
+  }
+  volume "data" {
+    path   = "/data"
+    shared = true
+  }
+  port "http" { number = 8080 }
+  health "http" { timeout = "10s" }
+  route "twin" { listen = ":81" }
+  rollout { bake = "0s" }
+  grace = "5m"
+}
+`,
+}
+
+func (w *workshop) compareWithContainer() {
+	dir := filepath.Join(w.home, "twin")
+	harness.FailOn(w.T, os.Mkdir(dir, 0o700))
+	for name, text := range likeness {
+		harness.FailOn(w.T, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))
+	}
+	w.SetSecretValue("word", "sesame", "twin")
+	w.MustContain(w.sh("cd ../twin; instar apply -yes twin.hcl"), "VOLUME /cache")
+
+	container := w.sh("docker run --rm --network none -e REPLACED=service instar-twin 'of the' service")
+	if guest := w.sh("curl -fs $SITE:81/alike"); guest != container || !strings.Contains(guest, "uid=1234(app)") {
+		w.Errorf("the guest says\n%s\nand the container\n%s", guest, container)
+	}
+	w.MustContain(w.sh("curl -fs $SITE:81/{word,size,dns}; instar logs twin"), "sesame", "20G", "10.0.2.3", "started")
+	if ids := strings.Fields(w.sh("curl -fs $SITE:81/?[1-40] | sort -u")); len(ids) != 2 {
+		w.Errorf("two guests have the machine ids %q", ids)
+	}
+
+	w.Must("service", "scale", "twin", "1")
+	w.Await("the program has got its stop signal", func() bool {
+		found, _ := filepath.Glob(w.Node.DataDir() + "/volumes/twin/data/*/stop")
+		return len(found) == 1
+	})
+}
