@@ -165,7 +165,7 @@ linters:
       - path: (^|/)(coretest|sdktest)/
         linters: [funlen]
       # So is the harness of e2e.
-      - path: (^|/)e2e/harness/
+      - path: (^|/)e2e/lib/harness/
         linters: [funlen, noctx, bodyclose]
 
 issues:

@@ -128,7 +128,7 @@ SEED     ?= 0
 
 chaos: programs ## three hosts under faults at random: DURATION=10m, SEED=N repeats a schedule; needs root
 	@.ci/setup
-	@mkdir -p build/chaos && $(STATIC) -o build/chaos/ ./examples/shop ./e2e/announce
+	@mkdir -p build/chaos && $(STATIC) -o build/chaos/ ./examples/shop ./e2e/apps/announce
 	$(RUN) ./e2e/chaos/run -bin build/bin -shop build/chaos -duration $(DURATION) -seed $(SEED)
 
 simulate: $(if $(AGAINST),,programs) ## a random operator: DURATION=10m, SEED=N repeats the commands, REPLAY=FILE plays one history, AGAINST=COMMIT uses its programs; needs root

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/instarhq/instar/e2e/generated"
+	"github.com/instarhq/instar/e2e/lib/generated"
 )
 
 var (

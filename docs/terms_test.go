@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/instarhq/instar/e2e/generated"
+	"github.com/instarhq/instar/e2e/lib/generated"
 )
 
 var labelledLink = regexp.MustCompile(`\[([^\]]+)\]\(([^) #]+\.md)(#[^) ]+)?\)`)

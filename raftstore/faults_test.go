@@ -13,7 +13,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/audit"
-	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/lib/need"
 )
 
 // TestFaults injects random faults into each cluster. INSTAR_FAULTS sets the duration, and INSTAR_SEED repeats a

@@ -11,7 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/cmd/internal/cmdline"
-	"github.com/instarhq/instar/e2e/generated"
+	"github.com/instarhq/instar/e2e/lib/generated"
 )
 
 // PackagedHelp checks the man page and the completion scripts of a program that the packages install.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/instarhq/instar/cmd/clitest"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
-	"github.com/instarhq/instar/e2e/generated"
+	"github.com/instarhq/instar/e2e/lib/generated"
 )
 
 func TestReferenceIsCurrent(t *testing.T) {

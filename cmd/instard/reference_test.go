@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/cmd/clitest"
-	"github.com/instarhq/instar/e2e/generated"
+	"github.com/instarhq/instar/e2e/lib/generated"
 )
 
 func TestReferenceIsCurrent(t *testing.T) {

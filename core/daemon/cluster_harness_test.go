@@ -13,7 +13,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/daemon"
-	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/lib/need"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 

@@ -21,7 +21,7 @@ import (
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/daemon"
 	"github.com/instarhq/instar/core/node/teardown"
-	e2enode "github.com/instarhq/instar/e2e/node"
+	e2enode "github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 

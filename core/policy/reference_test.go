@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core/policy"
-	"github.com/instarhq/instar/e2e/generated"
+	"github.com/instarhq/instar/e2e/lib/generated"
 )
 
 // TestReference checks that docs/reference/policies-reference.md is up to date. `make generate` writes it.

@@ -10,7 +10,7 @@ import (
 	"github.com/instarhq/instar/core/daemon/features"
 	"github.com/instarhq/instar/core/server"
 	"github.com/instarhq/instar/core/server/route"
-	"github.com/instarhq/instar/e2e/generated"
+	"github.com/instarhq/instar/e2e/lib/generated"
 )
 
 // operations are the ids of all operations of the OpenAPI document.

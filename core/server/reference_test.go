@@ -13,7 +13,7 @@ import (
 
 	"github.com/instarhq/instar/core/server"
 	"github.com/instarhq/instar/core/server/route"
-	"github.com/instarhq/instar/e2e/generated"
+	"github.com/instarhq/instar/e2e/lib/generated"
 )
 
 // apiDocument has the parts of the OpenAPI document that docs/reference/api.md shows.

@@ -18,9 +18,9 @@ import (
 
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/platform/identity/sso/ssotest"
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/need"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/need"
+	"github.com/instarhq/instar/e2e/lib/node"
 )
 
 // workstation runs the client with contexts of its own.

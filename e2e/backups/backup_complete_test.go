@@ -9,8 +9,8 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/node"
 )
 
 // A backup names each volume that it lacks, fails, and deletes no older snapshot. It says that the data is not

@@ -13,9 +13,9 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/need"
-	"github.com/instarhq/instar/e2e/seaweed"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/need"
+	"github.com/instarhq/instar/e2e/lib/seaweed"
 )
 
 // eachStore runs a test with a directory and the oldest restic, and with S3 and a new restic.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/instarhq/instar/e2e/harness"
+	"github.com/instarhq/instar/e2e/lib/harness"
 	"github.com/instarhq/instar/e2e/soak"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/instarhq/instar/e2e/lab"
+	"github.com/instarhq/instar/e2e/lib/lab"
 )
 
 // askEvery is the interval at which a customer sends requests to each proxy, alternately on a keep-alive and on a new

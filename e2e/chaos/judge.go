@@ -14,7 +14,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/e2e/judge"
+	"github.com/instarhq/instar/e2e/lib/judge"
 )
 
 const (

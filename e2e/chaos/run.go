@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/instarhq/instar/e2e/clock"
-	"github.com/instarhq/instar/e2e/lab"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/clock"
+	"github.com/instarhq/instar/e2e/lib/lab"
+	"github.com/instarhq/instar/e2e/lib/node"
 )
 
 const hosts = 3

@@ -15,11 +15,11 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/node"
 )
 
-// account is a trio whose nodes share a compute target, like a cloud account; see e2e/account.
+// account is a trio whose nodes share a compute target, like a cloud account; see e2e/apps/account.
 type account struct {
 	*harness.Trio
 	backend string // the directory of the driver
@@ -45,7 +45,7 @@ func newAccount(t *testing.T) *account {
 	a := &account{Trio: &harness.Trio{Dir: dir, Births: harness.NewRegister(t)}, backend: filepath.Join(dir, "account")}
 	harness.FailOn(t, os.Mkdir(a.backend, 0o700))
 	driver := filepath.Join(dir, "plugins", "instar-compute-account")
-	harness.FailOn(t, node.BuildPackage(t.Context(), harness.Built.Repository, "./e2e/account", driver))
+	harness.FailOn(t, node.BuildPackage(t.Context(), harness.Built.Repository, "./e2e/apps/account", driver))
 	a.Members, a.Ctx = harness.Neighbours(t, func(o *node.ClusterOptions) {
 		for i := 1; i <= o.Voters; i++ { // not a bundled driver, so the operator must allow it
 			harness.FailOn(t, node.Lock(t.Context(), o.Bin, filepath.Join(o.Dir, fmt.Sprint("n", i)), driver))

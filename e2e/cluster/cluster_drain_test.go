@@ -16,8 +16,8 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/judge"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/judge"
 	"github.com/instarhq/instar/e2e/soak"
 )
 

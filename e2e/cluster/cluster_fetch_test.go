@@ -5,7 +5,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"github.com/instarhq/instar/e2e/harness"
+	"github.com/instarhq/instar/e2e/lib/harness"
 )
 
 // mixedMachines adds the bare machine n4 to those of localSSH. It and n3 have another processor.

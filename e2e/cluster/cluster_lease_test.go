@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/e2e/harness"
+	"github.com/instarhq/instar/e2e/lib/harness"
 	"github.com/instarhq/instar/e2e/soak"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/e2e/soak"
 )
 

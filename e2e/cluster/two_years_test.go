@@ -17,13 +17,13 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
-	"github.com/instarhq/instar/e2e/clock"
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/history"
-	"github.com/instarhq/instar/e2e/lab"
-	"github.com/instarhq/instar/e2e/need"
-	"github.com/instarhq/instar/e2e/node"
-	"github.com/instarhq/instar/e2e/restickeys"
+	"github.com/instarhq/instar/e2e/lib/clock"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/history"
+	"github.com/instarhq/instar/e2e/lib/lab"
+	"github.com/instarhq/instar/e2e/lib/need"
+	"github.com/instarhq/instar/e2e/lib/node"
+	"github.com/instarhq/instar/e2e/lib/restickeys"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk/kit/retry"
 	"github.com/instarhq/instar/sdk/kit/waittest"
@@ -83,7 +83,7 @@ func newOldCluster(t *testing.T) *oldCluster {
 	dir, bin, clocks := t.TempDir(), filepath.Join(t.TempDir(), "bin"), clock.New(t.TempDir())
 	variant := node.Variant{Bin: harness.Built.Bin, Out: bin}
 	harness.FailOn(t, clocks.BuildWithTraffic(t.Context(), harness.Built.Repository, variant))
-	harness.FailOn(t, node.BuildPackage(t.Context(), harness.Built.Repository, "./e2e/ledger", dir+"/"))
+	harness.FailOn(t, node.BuildPackage(t.Context(), harness.Built.Repository, "./e2e/apps/ledger", dir+"/"))
 
 	programs := t.TempDir()
 	repository, err := restickeys.Create(filepath.Join(dir, "repository"), repositoryPassword, programs)

@@ -11,9 +11,9 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/audit"
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/history"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/history"
+	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )

@@ -9,10 +9,10 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/volumedir"
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/lab"
-	"github.com/instarhq/instar/e2e/need"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/lab"
+	"github.com/instarhq/instar/e2e/lib/need"
+	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
@@ -112,7 +112,7 @@ func upgradeWithCopies(t *testing.T, old string, movedToOld func(r *harness.Repl
 		o.Member, o.NodeConfig, o.Config = `node_grace = "30s"`, nil, harness.ReplicatedNode
 	})
 	r := &harness.Replicated{Members: m, T: t, Ctx: ctx, Dir: t.TempDir()}
-	harness.FailOn(t, node.BuildPackage(ctx, harness.Built.Repository, "./e2e/ledger", r.Dir+"/"))
+	harness.FailOn(t, node.BuildPackage(ctx, harness.Built.Repository, "./e2e/apps/ledger", r.Dir+"/"))
 	defer r.LogIfFailed()
 
 	r.Deploy("copies = 3")

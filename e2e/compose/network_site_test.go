@@ -15,10 +15,10 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/lab"
-	"github.com/instarhq/instar/e2e/need"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/lab"
+	"github.com/instarhq/instar/e2e/lib/need"
+	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
 )
 
@@ -115,7 +115,7 @@ func (s *networkSite) loadImages() {
 	}
 
 	program := filepath.Join(s.dir, "sibling")
-	s.run([]string{"env", "CGO_ENABLED=0", "go", "build", "-trimpath", "-ldflags=-s -w", "-o", program, "./sibling"})
+	s.run([]string{"env", "CGO_ENABLED=0", "go", "build", "-trimpath", "-ldflags=-s -w", "-o", program, "./apps/sibling"})
 	for name, change := range map[string]string{
 		"sibling": "WORKDIR /", "store": "EXPOSE 7001", "postgres": `CMD ["serve", "rows", ":5432"]`,
 	} {

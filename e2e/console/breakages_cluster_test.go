@@ -14,10 +14,10 @@ import (
 
 	membership "github.com/instarhq/instar/core/cluster"
 	"github.com/instarhq/instar/core/platform/git/gittest"
-	"github.com/instarhq/instar/e2e/clock"
-	"github.com/instarhq/instar/e2e/lab"
-	"github.com/instarhq/instar/e2e/need"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/clock"
+	"github.com/instarhq/instar/e2e/lib/lab"
+	"github.com/instarhq/instar/e2e/lib/need"
+	"github.com/instarhq/instar/e2e/lib/node"
 )
 
 func oneNode(*testing.T) node.ClusterOptions     { return node.ClusterOptions{Voters: 1} }

@@ -16,9 +16,9 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
-	"github.com/instarhq/instar/e2e/load"
-	"github.com/instarhq/instar/e2e/need"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/load"
+	"github.com/instarhq/instar/e2e/lib/need"
+	"github.com/instarhq/instar/e2e/lib/node"
 )
 
 // cluster is a running cluster whose nodes serve the console over TLS.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 

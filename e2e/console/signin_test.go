@@ -13,7 +13,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/identity/sso/ssotest"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/node"
 )
 
 func (s *stage) testToken(t *testing.T) {

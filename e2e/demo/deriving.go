@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/instarhq/instar/e2e/distro"
+	"github.com/instarhq/instar/e2e/lib/distro"
 )
 
 // deriving is the chapter about an image for which no fixed one is published.

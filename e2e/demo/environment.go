@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/node"
 )
 
 // switchTogether switches three services that call each other, and rolls them back. Each answer names the versions of

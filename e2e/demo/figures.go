@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core/audit"
-	"github.com/instarhq/instar/e2e/judge"
-	"github.com/instarhq/instar/e2e/load"
+	"github.com/instarhq/instar/e2e/lib/judge"
+	"github.com/instarhq/instar/e2e/lib/load"
 )
 
 // figures are the results of the demo in build/demo.json.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core/audit/report"
-	"github.com/instarhq/instar/e2e/judge"
-	"github.com/instarhq/instar/e2e/load"
+	"github.com/instarhq/instar/e2e/lib/judge"
+	"github.com/instarhq/instar/e2e/lib/load"
 )
 
 // patching has the scenes for a vulnerable package, from the advisory to the report.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/instarhq/instar/e2e/load"
+	"github.com/instarhq/instar/e2e/lib/load"
 )
 
 const (

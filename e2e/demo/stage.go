@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/instarhq/instar/e2e/load"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/load"
+	"github.com/instarhq/instar/e2e/lib/node"
 )
 
 // stage is a cluster of three nodes with a shop, and the customers of the shop.

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/instarhq/instar/e2e/load"
+	"github.com/instarhq/instar/e2e/lib/load"
 )
 
 //go:embed shop.hcl

@@ -11,10 +11,10 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/lab"
-	"github.com/instarhq/instar/e2e/need"
-	"github.com/instarhq/instar/e2e/seaweed"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/lab"
+	"github.com/instarhq/instar/e2e/lib/need"
+	"github.com/instarhq/instar/e2e/lib/seaweed"
 	"github.com/instarhq/instar/e2e/soak"
 )
 

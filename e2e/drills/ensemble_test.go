@@ -7,11 +7,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/need"
-	"github.com/instarhq/instar/e2e/node"
-	"github.com/instarhq/instar/e2e/patroni"
-	"github.com/instarhq/instar/e2e/restickeys"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/need"
+	"github.com/instarhq/instar/e2e/lib/node"
+	"github.com/instarhq/instar/e2e/lib/patroni"
+	"github.com/instarhq/instar/e2e/lib/restickeys"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/instarhq/instar/e2e/harness"
+	"github.com/instarhq/instar/e2e/lib/harness"
 )
 
 // buildAcme builds the driver process of a source tree under the name acme, in a module that knows only the sdk. edit

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/lab"
-	"github.com/instarhq/instar/e2e/need"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/lab"
+	"github.com/instarhq/instar/e2e/lib/need"
+	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
@@ -114,7 +114,7 @@ func startAcmeCluster(t *testing.T) *harness.Replicated {
 	if _, err := os.Stat(filepath.Join(bin, "instar-scanner")); err != nil {
 		harness.FailOn(t, node.BuildScanner(t.Context(), harness.Built.Repository, bin))
 	}
-	harness.FailOn(t, node.BuildPackage(t.Context(), harness.Built.Repository, "./e2e/ledger", dir+"/"))
+	harness.FailOn(t, node.BuildPackage(t.Context(), harness.Built.Repository, "./e2e/apps/ledger", dir+"/"))
 	harness.ScriptIn(t, dir, `mkdir -p app/node_modules/minimist; cp ledger app
 		echo '{"name": "minimist", "version": "1.2.5"}' >app/node_modules/minimist/package.json`)
 

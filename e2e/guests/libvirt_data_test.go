@@ -14,11 +14,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/hypervisor"
-	"github.com/instarhq/instar/e2e/lab"
-	"github.com/instarhq/instar/e2e/need"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/hypervisor"
+	"github.com/instarhq/instar/e2e/lib/lab"
+	"github.com/instarhq/instar/e2e/lib/need"
+	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk/kit/retry"
 	"github.com/instarhq/instar/sdk/kit/waittest"
@@ -172,7 +172,7 @@ func TestLibvirtServiceWithData(t *testing.T) {
 	t.Parallel()
 	g := newGuests(t, 3, 0)
 	defer g.LogIfFailed()
-	harness.FailOn(t, node.BuildPackage(g.Ctx, harness.Built.Repository, "./e2e/ledger", g.Dir+"/"))
+	harness.FailOn(t, node.BuildPackage(g.Ctx, harness.Built.Repository, "./e2e/apps/ledger", g.Dir+"/"))
 	image, err := g.hypervisors[1].MakeImage(g.Ctx, g.Dir+"/ledger")
 	harness.FailOn(t, err)
 

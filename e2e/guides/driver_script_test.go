@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/e2e/soak"
 )
 

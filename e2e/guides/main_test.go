@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core/platform/scanner/scannertest"
-	"github.com/instarhq/instar/e2e/harness"
+	"github.com/instarhq/instar/e2e/lib/harness"
 )
 
 func TestMain(m *testing.M) {

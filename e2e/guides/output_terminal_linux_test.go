@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/instarhq/instar/cmd/clitest"
-	"github.com/instarhq/instar/e2e/harness"
+	"github.com/instarhq/instar/e2e/lib/harness"
 	"github.com/instarhq/instar/e2e/soak"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/e2e/host"
-	"github.com/instarhq/instar/e2e/lab"
+	"github.com/instarhq/instar/e2e/lib/lab"
 )
 
 // internet has what a cluster in production finds outside: releases, a certificate authority, a store for backups, and

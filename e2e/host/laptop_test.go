@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/instarhq/instar/e2e/host"
-	"github.com/instarhq/instar/e2e/lab"
+	"github.com/instarhq/instar/e2e/lib/lab"
 )
 
 // laptop is an operator's machine in the network of some servers. It has the client, instar.deb, and their ssh key.

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/instarhq/instar/e2e/lab"
+	"github.com/instarhq/instar/e2e/lib/lab"
 )
 
 // DataDisk is the device of the disk that AddDisk adds.

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/e2e/host"
-	"github.com/instarhq/instar/e2e/lab"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/lab"
+	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/e2e/host"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
 )

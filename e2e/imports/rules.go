@@ -163,8 +163,8 @@ var outerRules = []Rule{
 	{
 		Of:     []string{"..."},
 		Direct: true,
-		Ban:    []string{"e2e/harness"},
-		Reason: "the harness works only below its TestMain; programs use e2e/node",
+		Ban:    []string{"e2e/lib/harness"},
+		Reason: "the harness works only below its TestMain; programs use e2e/lib/node",
 	},
 	{
 		Of:     []string{"..."},

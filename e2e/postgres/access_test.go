@@ -7,8 +7,8 @@ import (
 
 	"github.com/lib/pq"
 
-	"github.com/instarhq/instar/e2e/machine"
-	"github.com/instarhq/instar/e2e/patroni"
+	"github.com/instarhq/instar/e2e/lib/machine"
+	"github.com/instarhq/instar/e2e/lib/patroni"
 )
 
 // listener finds the addresses of etcd, Patroni and containers in the output of ss.

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core/platform/git/gittest"
-	"github.com/instarhq/instar/e2e/patroni"
+	"github.com/instarhq/instar/e2e/lib/patroni"
 	"github.com/instarhq/instar/e2e/soak"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
-	"github.com/instarhq/instar/e2e/machine"
-	"github.com/instarhq/instar/e2e/patroni"
+	"github.com/instarhq/instar/e2e/lib/machine"
+	"github.com/instarhq/instar/e2e/lib/patroni"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )

@@ -4,7 +4,7 @@ package postgres
 import (
 	"testing"
 
-	"github.com/instarhq/instar/e2e/harness"
+	"github.com/instarhq/instar/e2e/lib/harness"
 )
 
 func TestMain(m *testing.M) { harness.Main(m) }

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/machine"
-	"github.com/instarhq/instar/e2e/patroni"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/machine"
+	"github.com/instarhq/instar/e2e/lib/patroni"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )

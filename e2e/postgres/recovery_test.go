@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/instarhq/instar/e2e/patroni"
+	"github.com/instarhq/instar/e2e/lib/patroni"
 	"github.com/instarhq/instar/e2e/soak"
 )
 

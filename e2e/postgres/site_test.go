@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/machine"
-	"github.com/instarhq/instar/e2e/need"
-	"github.com/instarhq/instar/e2e/node"
-	"github.com/instarhq/instar/e2e/patroni"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/machine"
+	"github.com/instarhq/instar/e2e/lib/need"
+	"github.com/instarhq/instar/e2e/lib/node"
+	"github.com/instarhq/instar/e2e/lib/patroni"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 

@@ -5,8 +5,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/instarhq/instar/e2e/machine"
-	"github.com/instarhq/instar/e2e/patroni"
+	"github.com/instarhq/instar/e2e/lib/machine"
+	"github.com/instarhq/instar/e2e/lib/patroni"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )

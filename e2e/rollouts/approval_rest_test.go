@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/e2e/harness"
+	"github.com/instarhq/instar/e2e/lib/harness"
 )
 
 // I14: an approved service writes nothing while another one of its environment waits for its approval.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/git/gittest"
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk/sdktest"
 )
@@ -33,7 +33,7 @@ func newReadmeShop(t *testing.T, listen string) *readmeShop {
 	declaration := regexp.MustCompile(`(?s)service "shop" \{.*?\n\}`).FindString(string(readme))
 
 	s := &readmeShop{T: t, dir: t.TempDir(), declaration: strings.Replace(declaration, ":8080", listen, 1)}
-	harness.FailOn(t, node.BuildPackage(t.Context(), harness.Built.Repository, "./e2e/mirror", s.dir+"/shop/mirror"))
+	harness.FailOn(t, node.BuildPackage(t.Context(), harness.Built.Repository, "./e2e/apps/mirror", s.dir+"/shop/mirror"))
 	return s
 }
 

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/instarhq/instar/e2e/clock"
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/need"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/clock"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/need"
+	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/e2e/simulate"
 	"github.com/instarhq/instar/e2e/soak"
 )

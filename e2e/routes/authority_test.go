@@ -20,7 +20,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/instarhq/instar/e2e/harness"
+	"github.com/instarhq/instar/e2e/lib/harness"
 )
 
 // authority is a certificate authority that speaks ACME, and its DNS server, on a host of their own.

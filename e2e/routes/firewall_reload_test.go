@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/lab"
-	"github.com/instarhq/instar/e2e/machine"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/lab"
+	"github.com/instarhq/instar/e2e/lib/machine"
 	"github.com/instarhq/instar/e2e/soak"
 )
 

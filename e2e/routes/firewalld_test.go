@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/lab"
-	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/lab"
+	"github.com/instarhq/instar/e2e/lib/need"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/e2e/balancer"
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/judge"
-	"github.com/instarhq/instar/e2e/load"
+	"github.com/instarhq/instar/e2e/lib/balancer"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/judge"
+	"github.com/instarhq/instar/e2e/lib/load"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/traffic/haproxy/socket"
 )

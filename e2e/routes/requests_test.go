@@ -10,16 +10,16 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// mirrorService builds e2e/mirror. The result applies it with a flag, a route, and more attributes and blocks.
+// mirrorService builds e2e/apps/mirror. The result applies it with a flag, a route, and more attributes and blocks.
 func mirrorService(c *harness.Cluster) func(flag, more string, options ...string) {
 	artifact := filepath.Join(c.Dir, "mirror")
 	harness.FailOn(c.T,
-		node.BuildPackage(c.Context(), harness.Built.Repository, "./e2e/mirror", filepath.Join(artifact, "mirror")))
+		node.BuildPackage(c.Context(), harness.Built.Repository, "./e2e/apps/mirror", filepath.Join(artifact, "mirror")))
 	return func(flag, more string, options ...string) {
 		c.Helper()
 		c.Must(append([]string{"apply", "-yes", harness.DeclarationFile(c.T, fmt.Sprintf(`service "shop" {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/instarhq/instar/e2e/harness"
+	"github.com/instarhq/instar/e2e/lib/harness"
 )
 
 // answering declares a service that answers with its name, on a route with the attributes match.

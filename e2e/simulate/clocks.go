@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/e2e/clock"
+	"github.com/instarhq/instar/e2e/lib/clock"
 )
 
-// wrongBy is the error of a wrong clock. Only the instard of e2e/clock has it; any other one is merely restarted.
+// wrongBy is the error of a wrong clock. Only the instard of e2e/lib/clock has it; any other one is merely restarted.
 const wrongBy = 30 * 24 * time.Hour
 
 // clockAhead starts instard again with a clock that is ahead, on a node or on "all".

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	logjudge "github.com/instarhq/instar/e2e/judge"
+	logjudge "github.com/instarhq/instar/e2e/lib/judge"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/instarhq/instar/e2e/restickeys"
+	"github.com/instarhq/instar/e2e/lib/restickeys"
 )
 
 const password = "open sesame"

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/e2e/harness"
+	"github.com/instarhq/instar/e2e/lib/harness"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
 )
@@ -96,7 +96,7 @@ service "shop" {
 func importLedger(c *harness.DockerCluster) {
 	c.Helper()
 	program := filepath.Join(c.Dir, "ledger")
-	build := exec.CommandContext(c.Context(), "go", "build", "-trimpath", "-o", program, "./e2e/ledger")
+	build := exec.CommandContext(c.Context(), "go", "build", "-trimpath", "-o", program, "./e2e/apps/ledger")
 	build.Dir, build.Env = harness.Built.Repository, append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		c.Fatalf("build the ledger: %v\n%s", err, out)

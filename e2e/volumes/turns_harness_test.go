@@ -9,14 +9,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/lab"
-	"github.com/instarhq/instar/e2e/need"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/lab"
+	"github.com/instarhq/instar/e2e/lib/need"
+	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
-// turns is a cluster with the ensemble db, whose members run e2e/member. Their journals are the judge.
+// turns is a cluster with the ensemble db, whose members run e2e/apps/member. Their journals are the judge.
 type turns struct {
 	*harness.Replicated
 	runs   string // the blocks that depend on the driver
@@ -33,7 +33,7 @@ const memberProbe = `["./member", "ask", "http://127.0.0.1:${port.http}/ready"]`
 
 func buildMember(t *testing.T) (dir string) {
 	dir = t.TempDir()
-	harness.FailOn(t, node.BuildPackage(t.Context(), harness.Built.Repository, "./e2e/member", dir+"/"))
+	harness.FailOn(t, node.BuildPackage(t.Context(), harness.Built.Repository, "./e2e/apps/member", dir+"/"))
 	return dir
 }
 

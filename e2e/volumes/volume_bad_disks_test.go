@@ -16,7 +16,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/volumedir"
 	"github.com/instarhq/instar/core/platform/volumedir/volumedirtest"
-	"github.com/instarhq/instar/e2e/harness"
+	"github.com/instarhq/instar/e2e/lib/harness"
 	"github.com/instarhq/instar/e2e/soak"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	mobyclient "github.com/moby/moby/client"
 
-	"github.com/instarhq/instar/e2e/harness"
+	"github.com/instarhq/instar/e2e/lib/harness"
 	"github.com/instarhq/instar/e2e/soak"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core/api/client"
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/need"
 	"github.com/instarhq/instar/e2e/soak"
 )
 

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core/platform/volumedir/volumedirtest"
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/need"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk/kit/retry"
 	"github.com/instarhq/instar/sdk/kit/waittest"

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
 )
@@ -24,7 +24,7 @@ const movedImage = "127.0.0.1:1/ledger:1" // an engine that lacks it asks only i
 // newMovingWithDocker starts a cluster whose first two nodes have an engine with the image.
 func newMovingWithDocker(t *testing.T, voters, workers int) *harness.Moving {
 	dir := t.TempDir()
-	harness.FailOn(t, node.BuildPackage(t.Context(), harness.Built.Repository, "./e2e/ledger", dir+"/"))
+	harness.FailOn(t, node.BuildPackage(t.Context(), harness.Built.Repository, "./e2e/apps/ledger", dir+"/"))
 	program, err := os.ReadFile(filepath.Join(dir, "ledger"))
 	harness.FailOn(t, err)
 	var engines [2]*dockertest.Engine

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/need"
 	"github.com/instarhq/instar/e2e/soak"
 )
 

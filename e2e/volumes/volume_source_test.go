@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/instarhq/instar/e2e/harness"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/node"
 )
 
 // openDirectory creates a directory to which the users of instances can write.

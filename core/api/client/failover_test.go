@@ -19,7 +19,7 @@ import (
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/platform/identity/ca"
 	"github.com/instarhq/instar/core/platform/identity/credentials"
-	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/lib/need"
 )
 
 // fakeNode has the certificate of a node.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/instarhq/instar/e2e/generated"
+	"github.com/instarhq/instar/e2e/lib/generated"
 )
 
 // element is an attribute or a block of schema.go.

@@ -10,7 +10,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/decide/routeset"
-	"github.com/instarhq/instar/e2e/randomroutes"
+	"github.com/instarhq/instar/e2e/lib/randomroutes"
 )
 
 // routeChange is a rollout between two sets of routes, with a data plane that applies them in any permitted order.

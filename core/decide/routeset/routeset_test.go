@@ -7,7 +7,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/routeset"
-	"github.com/instarhq/instar/e2e/randomroutes"
+	"github.com/instarhq/instar/e2e/lib/randomroutes"
 )
 
 func TestCopyKeepsGuards(t *testing.T) {

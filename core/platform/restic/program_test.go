@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/lib/need"
 	"github.com/instarhq/instar/e2e/soak"
 )
 

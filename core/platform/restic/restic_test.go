@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/lib/need"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/lib/need"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 

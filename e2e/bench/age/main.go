@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/e2e/bench/report"
-	"github.com/instarhq/instar/e2e/history"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/history"
+	"github.com/instarhq/instar/e2e/lib/node"
 )
 
 type bench struct {

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core/api/client"
-	"github.com/instarhq/instar/e2e/history"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/history"
+	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/instarhq/instar/e2e/node"
-	"github.com/instarhq/instar/e2e/seaweed"
+	"github.com/instarhq/instar/e2e/lib/node"
+	"github.com/instarhq/instar/e2e/lib/seaweed"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 

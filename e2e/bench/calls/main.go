@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/e2e/bench/report"
-	"github.com/instarhq/instar/e2e/machine"
+	"github.com/instarhq/instar/e2e/lib/machine"
 )
 
 // leastDirect is the target for a direct port, relative to plain TCP: the median of all cases.

@@ -8,9 +8,9 @@ import (
 	"regexp"
 	"strconv"
 
-	"github.com/instarhq/instar/e2e/images"
-	"github.com/instarhq/instar/e2e/machine"
-	"github.com/instarhq/instar/e2e/patroni"
+	"github.com/instarhq/instar/e2e/lib/images"
+	"github.com/instarhq/instar/e2e/lib/machine"
+	"github.com/instarhq/instar/e2e/lib/patroni"
 )
 
 // server is a program that runs twice on the first node: at port as a direct one, and at the next as an ordinary one.

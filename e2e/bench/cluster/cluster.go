@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	testnode "github.com/instarhq/instar/e2e/node"
+	testnode "github.com/instarhq/instar/e2e/lib/node"
 )
 
 // Nodes are the names of a cluster's nodes.

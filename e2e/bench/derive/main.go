@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/e2e/bench/report"
-	"github.com/instarhq/instar/e2e/distro"
+	"github.com/instarhq/instar/e2e/lib/distro"
 )
 
 // maxAdded is how many seconds longer than the bare upgrade deriving may take.

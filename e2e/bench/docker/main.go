@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/e2e/bench/report"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
 )
 

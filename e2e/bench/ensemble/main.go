@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/e2e/bench/report"
-	"github.com/instarhq/instar/e2e/machine"
-	"github.com/instarhq/instar/e2e/patroni"
+	"github.com/instarhq/instar/e2e/lib/machine"
+	"github.com/instarhq/instar/e2e/lib/patroni"
 )
 
 // A pause with instar may be so many times that without it, or so many seconds longer.

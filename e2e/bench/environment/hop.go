@@ -13,7 +13,7 @@ import (
 
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/e2e/bench/report"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/node"
 )
 
 // requests is the number of requests of a round on each way.

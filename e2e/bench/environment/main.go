@@ -19,7 +19,7 @@ import (
 	"syscall"
 
 	"github.com/instarhq/instar/e2e/bench/report"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/node"
 )
 
 func main() {

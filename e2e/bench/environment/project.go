@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/e2e/bench/report"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
 )
 
@@ -90,7 +90,7 @@ func startBeside(ctx context.Context, engine *dockertest.Engine, dir string) (*n
 
 	program := filepath.Join(dir, "sibling")
 	for _, command := range [][]string{
-		{"env", "CGO_ENABLED=0", "go", "-C", repository, "build", "-o", program, "./e2e/sibling"},
+		{"env", "CGO_ENABLED=0", "go", "-C", repository, "build", "-o", program, "./e2e/apps/sibling"},
 		enter([]string{"ip", "route", "delete", "default"}),
 	} {
 		if out, err := exec.CommandContext(ctx, command[0], command[1:]...).CombinedOutput(); err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/e2e/bench/process"
 	"github.com/instarhq/instar/e2e/bench/report"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/e2e/bench/process"
-	"github.com/instarhq/instar/e2e/lab"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/lab"
+	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 

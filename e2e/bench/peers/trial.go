@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/instarhq/instar/e2e/bench/report"
-	"github.com/instarhq/instar/e2e/load"
+	"github.com/instarhq/instar/e2e/lib/load"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"text/template"
 
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/node"
 )
 
 // The sizes of the two responses in bytes.

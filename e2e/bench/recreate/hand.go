@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/node"
 )
 
 // byHand runs the program without instar and without a proxy.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/instarhq/instar/e2e/load"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/load"
+	"github.com/instarhq/instar/e2e/lib/node"
 )
 
 // instar is a real instard with its proxy.

@@ -22,8 +22,8 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/e2e/bench/report"
-	"github.com/instarhq/instar/e2e/load"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/load"
+	"github.com/instarhq/instar/e2e/lib/node"
 )
 
 // program is a program that must run once.

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/e2e/bench/report"
-	"github.com/instarhq/instar/e2e/node"
-	"github.com/instarhq/instar/e2e/rush"
+	"github.com/instarhq/instar/e2e/lib/node"
+	"github.com/instarhq/instar/e2e/lib/rush"
 )
 
 func main() {

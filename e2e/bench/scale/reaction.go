@@ -17,8 +17,8 @@ import (
 	"github.com/instarhq/instar/core/scale"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/e2e/bench/report"
-	"github.com/instarhq/instar/e2e/judge"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/judge"
+	"github.com/instarhq/instar/e2e/lib/node"
 )
 
 // Requests per second. Before the step, one instance is sufficient; after it, four are necessary.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/e2e/bench/report"
-	"github.com/instarhq/instar/e2e/load"
+	"github.com/instarhq/instar/e2e/lib/load"
 	"github.com/instarhq/instar/sdk"
 )
 

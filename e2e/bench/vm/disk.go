@@ -12,8 +12,8 @@ import (
 	"github.com/prometheus/procfs"
 
 	"github.com/instarhq/instar/e2e/bench/report"
-	"github.com/instarhq/instar/e2e/distro"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/distro"
+	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/launch"
 )

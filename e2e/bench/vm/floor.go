@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/instarhq/instar/e2e/hypervisor"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/hypervisor"
+	"github.com/instarhq/instar/e2e/lib/node"
 )
 
 // The parts of a definition that differ in a copy.

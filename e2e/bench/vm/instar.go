@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core/api/client"
-	"github.com/instarhq/instar/e2e/hypervisor"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/hypervisor"
+	"github.com/instarhq/instar/e2e/lib/node"
 )
 
 const declaration = `variable "version" {}

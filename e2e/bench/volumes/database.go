@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/instarhq/instar/core/api/client"
-	"github.com/instarhq/instar/e2e/lab"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/lab"
+	"github.com/instarhq/instar/e2e/lib/node"
 )
 
 const service = "db"

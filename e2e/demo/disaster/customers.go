@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/instarhq/instar/e2e/lab"
+	"github.com/instarhq/instar/e2e/lib/lab"
 )
 
 const (

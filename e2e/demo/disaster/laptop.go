@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/e2e/images"
+	"github.com/instarhq/instar/e2e/lib/images"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 

@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/instarhq/instar/e2e/lab"
-	"github.com/instarhq/instar/e2e/machine"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/lab"
+	"github.com/instarhq/instar/e2e/lib/machine"
+	"github.com/instarhq/instar/e2e/lib/node"
 )
 
 // The machines of a site, by their index. Those before spare are the cluster.

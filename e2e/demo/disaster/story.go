@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/instarhq/instar/e2e/machine"
+	"github.com/instarhq/instar/e2e/lib/machine"
 )
 
 // The commands that the README shows.

@@ -21,8 +21,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/instarhq/instar/e2e/host"
-	"github.com/instarhq/instar/e2e/lab"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/lab"
+	"github.com/instarhq/instar/e2e/lib/node"
 )
 
 var (

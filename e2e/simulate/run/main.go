@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/instarhq/instar/e2e/clock"
-	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/lib/clock"
+	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/e2e/simulate"
 )
 

@@ -47,7 +47,7 @@ func (j job) parts() []string {
 	case strings.HasPrefix(j.folder, "e2e/demo"):
 		return []string{"demos"}
 	case top == "e2e":
-		return []string{below}
+		return []string{strings.TrimPrefix(below, "lib/")}
 	case top == "plugins" || j.isStep():
 		return []string{top}
 	}

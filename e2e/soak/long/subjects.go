@@ -68,7 +68,7 @@ var subjects = []subject{
 		"e2e/drills e2e/guests/drill",
 	},
 	{
-		"core/deploy/ensembles/ core/decide/turn/ core/ensemble cmd/instar/internal/deploy/modules/ e2e/patroni/",
+		"core/deploy/ensembles/ core/decide/turn/ core/ensemble cmd/instar/internal/deploy/modules/ e2e/lib/patroni/",
 		"e2e/volumes/turns* e2e/*/ensemble e2e/postgres",
 	},
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/lib/need"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/compute/process"
 	"github.com/instarhq/instar/sdk"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/lib/need"
 )
 
 // RHEL's unit checks the configuration with $OPTIONS and without -W, before a start and a reload. A master socket

@@ -14,8 +14,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	haproxybalancer "github.com/instarhq/instar/e2e/balancer"
-	"github.com/instarhq/instar/e2e/need"
+	haproxybalancer "github.com/instarhq/instar/e2e/lib/balancer"
+	"github.com/instarhq/instar/e2e/lib/need"
 	"github.com/instarhq/instar/plugins/traffic/haproxy"
 	"github.com/instarhq/instar/plugins/traffic/haproxy/layout"
 	"github.com/instarhq/instar/plugins/traffic/haproxy/socket"

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/instarhq/instar/e2e/load"
-	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/lib/load"
+	"github.com/instarhq/instar/e2e/lib/need"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/traffic/haproxy"
 	"github.com/instarhq/instar/sdk"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/backupindex"
-	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/lib/need"
 	"github.com/instarhq/instar/e2e/soak"
 )
 

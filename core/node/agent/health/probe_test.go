@@ -14,7 +14,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/node/agent/health"
-	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/lib/need"
 )
 
 func serve(t *testing.T, handler http.HandlerFunc) string {

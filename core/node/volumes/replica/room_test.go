@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core/platform/volumedir/volumedirtest"
-	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/lib/need"
 	"github.com/instarhq/instar/e2e/soak"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
 
-	"github.com/instarhq/instar/e2e/distro"
+	"github.com/instarhq/instar/e2e/lib/distro"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/compute/docker/derive"
 	"github.com/instarhq/instar/plugins/compute/docker/dockertest"

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/lib/need"
 	"github.com/instarhq/instar/plugins/traffic/proxy/socket"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/lib/need"
 )
 
 func TestReserveFindsEachFreePortOfTheMachineOnce(t *testing.T) {
