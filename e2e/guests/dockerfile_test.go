@@ -27,7 +27,7 @@ import (
 
 const guide = "docs/start/vms.md"
 
-var guideFile = regexp.MustCompile("(?s)```\\w+\n# (\\S+)\n(.*?)```")
+var guideFile = regexp.MustCompile("(?s)```\\w+\n((?:#!\\S+\n)?# (\\S+)\n.*?)```")
 
 // workshop has what the guide lists: a node with libvirt, Docker and the scanner, and a reader with an empty folder.
 // Only the mirror can be reached.
@@ -165,7 +165,7 @@ func TestGuestsFromADockerfile(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(harness.Built.Repository, guide))
 	harness.FailOn(t, err)
 	for _, file := range guideFile.FindAllStringSubmatch(string(page), -1) {
-		harness.FailOn(t, os.WriteFile(filepath.Join(w.home, "site", file[1]), []byte(file[2]), 0o600))
+		harness.FailOn(t, os.WriteFile(filepath.Join(w.home, "site", file[2]), []byte(file[1]), 0o600))
 	}
 
 	// The plan prints the very line of the guide.

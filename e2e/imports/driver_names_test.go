@@ -36,7 +36,7 @@ var namedDrivers = map[string]map[string]int{
 		"daemon/config.go": 2, "daemon/metricstarget.go": 4, "spec/route.go": 4, "spec/export_route.go": 1,
 	},
 	"the default command that derives an image; the block derive names one for any driver": {
-		"daemon/nodeconfig/derive.go": 1, "feature/patching/derive/derive.go": 1,
+		"daemon/nodeconfig/derive.go": 1, "feature/patching/derive/derive.go": 3, "feature/patching/derive/engine.go": 3,
 	},
 	"an image in a backup does not name its driver; the artifacts of other drivers are in its snapshot file": {
 		"feature/backup/repository/images.go": 1, "node/artifacts/fetch.go": 1,
@@ -47,6 +47,7 @@ var namedDrivers = map[string]map[string]int{
 	},
 	"the wording of a warning about one backend": {
 		"deploy/support/unseen_errors.go": 1, "deploy/secrets_users.go": 1, "policy/signatures.go": 1,
+		"deploy/planning/images.go": 1,
 	},
 	"the word names the setting outbound.proxy": {
 		"platform/driverhost/scrub.go": 1, "platform/outbound/advice.go": 1,
