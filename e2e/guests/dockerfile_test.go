@@ -158,9 +158,9 @@ func (w *workshop) underLoad(work func()) {
 	work()
 }
 
-// All parts share one image, because it takes long to build.
+// All parts share one image, because it takes long to build. Each of the eight guests needs over a minute of a core.
 func TestGuestsFromADockerfile(t *testing.T) {
-	soak.Only(t)
+	soak.Only(t, soak.Host)
 	w := newWorkshop(t)
 	page, err := os.ReadFile(filepath.Join(harness.Built.Repository, guide))
 	harness.FailOn(t, err)

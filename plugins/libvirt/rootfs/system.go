@@ -124,7 +124,7 @@ func (t *tree) addUnits(ctx context.Context) error {
 // KernelArgs returns the arguments with which such a disk boots. Only user data needs cloud-init, which then starts the
 // command itself, after its own work.
 func KernelArgs(hasUserData bool) string {
-	const always = "root=/dev/vda rootfstype=ext4 rw fsck.mode=skip noresume quiet "
+	const always = "root=/dev/vda rootfstype=ext4 rw fsck.mode=skip noresume quiet systemd.show_status=no "
 	if hasUserData {
 		return always + "systemd.mask=instar-run.service"
 	}
