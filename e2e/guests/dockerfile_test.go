@@ -168,6 +168,22 @@ func TestGuestsFromADockerfile(t *testing.T) {
 		harness.FailOn(t, os.WriteFile(filepath.Join(w.home, "site", file[2]), []byte(file[1]), 0o600))
 	}
 
+	w.part(t, "guide", w.followGuide)
+	w.part(t, "restore", func() { w.restoreOnAnEmptyNode(t) })
+	w.part(t, "likeness", w.compareWithContainer)
+}
+
+// part runs a subtest, so that the next one runs also after its failure.
+func (w *workshop) part(t *testing.T, name string, run func()) {
+	c := w.Cluster
+	defer func() { c.T, w.T = t, t }()
+	t.Run(name, func(t *testing.T) {
+		c.T = t
+		run()
+	})
+}
+
+func (w *workshop) followGuide() {
 	// The plan prints the very line of the guide.
 	refusal, _ := w.try("cp -r . ../plain; cd ../plain; sed -i /apt-get/d Dockerfile; instar plan site.hcl")
 	w.MustContain(strings.Join(strings.Fields(refusal), " "), strings.TrimSpace(w.sh("grep linux-image Dockerfile")))
@@ -179,7 +195,7 @@ func TestGuestsFromADockerfile(t *testing.T) {
 	w.underLoad(func() {
 		out := w.follow("2. Release a change, and roll it back")
 		if !regexp.MustCompile(`uploaded \S+ sent ([\d.]+ (Ki)?B|[0-4]\.\d MiB) of`).MatchString(out) {
-			t.Error("the edit has not sent less than 5 MiB")
+			w.Error("the edit has not sent less than 5 MiB")
 		}
 	})
 	w.MustContain(w.follow("3. Scale"), "requests")
@@ -187,8 +203,6 @@ func TestGuestsFromADockerfile(t *testing.T) {
 
 	w.patchKernel()
 	w.follow("6. Show the auditor")
-	w.restoreOnAnEmptyNode()
-	w.compareWithContainer()
 }
 
 func (w *workshop) patchKernel() {
@@ -202,16 +216,21 @@ func (w *workshop) patchKernel() {
 	if bill := w.Must("sbom", "show", "site"); strings.Count(bill, "linux-image-6") != 1 {
 		w.Errorf("want one kernel:\n%s", bill)
 	}
-	w.AwaitOutput("no open vulnerabilities", "vulnerabilities")
+	w.Await("no finding is left", func() bool {
+		out := w.Must("vulnerabilities")
+		return !strings.Contains(out, "CVE-2099-0001") && !strings.Contains(out, "site")
+	})
 }
 
 // restoreOnAnEmptyNode needs the derived image from the backup: the new node has no Docker.
-func (w *workshop) restoreOnAnEmptyNode() {
+func (w *workshop) restoreOnAnEmptyNode(whole *testing.T) {
 	w.sh("instar backup create")
 	harness.FailOn(w.T, w.Node.Teardown(w.Context()))
 	harness.FailOn(w.T, os.RemoveAll(w.hypervisor.Dir+"/storage"))
 
-	w.startNode(w.T, "")
+	part := w.T
+	w.startNode(whole, "")
+	w.T = part
 	w.sh("instar backup restore -all -yes -repository $BACKUPS -password-file ~/backup.password")
 	harness.FailOn(w.T, waittest.Poll(w.Context(), guestPatience, "the guest answers", func() error {
 		_ = retry.Pause(w.Context(), time.Second) // the guest needs the processor

@@ -69,6 +69,7 @@ func (w *workshop) compareWithContainer() {
 	for name, text := range likeness {
 		harness.FailOn(w.T, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))
 	}
+	w.sh("docker build -q -t instar-site .")
 	w.SetSecretValue("word", "sesame", "twin")
 	w.MustContain(w.sh("cd ../twin; instar apply -yes twin.hcl"), "VOLUME /cache")
 

@@ -54,7 +54,7 @@ planned() { sed -n 's/^Inst \([^ ]*\) \[[^ ]*\] (\([^ ]*\) .*/\1=\2/p'; }
 
 # choose_apt sets wanted. It takes only what an upgrade of all packages offers, because a named one could be held.
 choose_apt() {
-  plan_apt --with-new-pkgs upgrade
+  plan_apt --with-new-pkgs --no-install-recommends upgrade
   offers=$(planned <$work/log)
   kept=$(sed -n '/kept back:$/,/^[^ ]/s/^  //p' $work/log | tr ' ' '\n' | grep -Fx "$deb")
 
