@@ -102,6 +102,10 @@ func convert(ctx context.Context, program, image string) (c conversion, err erro
 		return c, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	if err := os.Mkdir(dir+"/state", 0o700); err != nil {
+		return c, err
+	}
+
 	process, err := launch.Start(ctx, launch.Options{
 		Path: program, Dir: dir + "/launch", Log: dir + "/log", Env: []string{"PATH=" + os.Getenv("PATH")},
 	})
