@@ -12,8 +12,9 @@ import (
 var likeness = map[string]string{
 	"Dockerfile": `FROM instar-site
 USER root
-RUN useradd -m -u 1234 -G audio app && mkdir -p /app/old && cd /app && echo a >a && ln a b && touch old/x gone
-RUN cd /app && rm -r gone old && mkdir old && touch old/y && ln -s /etc/passwd link && chown 7:8 a && chmod 4751 a
+RUN useradd -m -u 1234 -G audio app && mkdir -p /app/old && cd /app && touch old/x gone
+RUN cd /app && rm -r gone old && mkdir old && touch old/y && ln -s /etc/passwd link
+RUN cd /app && echo a >a && ln a b && chown 7:8 a && chmod 4751 a
 COPY start /app/
 ENV WORD="größe \$HOME \"x\"" REPLACED=image
 USER app
@@ -25,8 +26,8 @@ CMD ["of the image"]
 `,
 	"start": `{
   printf '<%s>\n' "$@" "$WORD" "$REPLACED" "$HOME" "$PATH"
-  id; pwd; umask; getent ahostsv4 localhost | head -n 1
-  find /app /usr/bin /usr/sbin ! -type d -printf '%p %m %U:%G %n %s %l\n' | sort | md5sum
+  id; pwd; umask; getent hosts 127.0.0.1
+  find /app /usr/bin /usr/sbin ! -type d -printf '%p %m %U:%G %n %s %l\n' | sort
 } >/tmp/alike
 [ -n "$INSTAR_INSTANCE" ] || exec cat /tmp/alike
 
@@ -73,10 +74,8 @@ func (w *workshop) compareWithContainer() {
 	w.SetSecretValue("word", "sesame", "twin")
 	w.MustContain(w.sh("cd ../twin; instar apply -yes twin.hcl"), "VOLUME /cache")
 
-	container := w.sh("docker run --rm --network none -e REPLACED=service instar-twin 'of the' service")
-	if guest := w.sh("curl -fs $SITE:81/alike"); guest != container || !strings.Contains(guest, "uid=1234(app)") {
-		w.Errorf("the guest says\n%s\nand the container\n%s", guest, container)
-	}
+	w.sh(`docker run --rm --network none -e REPLACED=service instar-twin 'of the' service >~/container
+		curl -fs $SITE:81/alike | diff ~/container -; grep 'uid=1234(app)' ~/container`)
 	w.MustContain(w.sh("curl -fs $SITE:81/{word,size,dns}; instar logs twin"), "sesame", "20G", "10.0.2.3", "started")
 	if ids := strings.Fields(w.sh("curl -fs $SITE:81/?[1-40] | sort -u")); len(ids) != 2 {
 		w.Errorf("two guests have the machine ids %q", ids)
