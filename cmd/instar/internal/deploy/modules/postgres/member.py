@@ -64,7 +64,7 @@ def wait_until(is_done: Callable[[], bool], seconds: float) -> bool:
     while not is_done():
         if time.monotonic() > deadline:
             return False
-        time.sleep(0.5)
+        time.sleep(0.2)
     return True
 
 

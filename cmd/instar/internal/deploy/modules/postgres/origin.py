@@ -97,7 +97,7 @@ def await_recovery(earlier: str | None) -> None:
         failed = member.get(FAILED)
         if failed and failed != earlier:
             raise Failure(failed.partition(" ")[2])
-        time.sleep(1)
+        time.sleep(0.5)
 
 
 def show() -> None:
