@@ -60,11 +60,12 @@ def dispatch(commands: dict[str, Callable[[], None]]) -> None:
 
 def wait_until(is_done: Callable[[], bool], seconds: float) -> bool:
     """Reports whether a condition has become true in time."""
-    deadline = time.monotonic() + seconds
+    began = time.monotonic()
     while not is_done():
-        if time.monotonic() > deadline:
+        waited = time.monotonic() - began
+        if waited > seconds:
             return False
-        time.sleep(0.2)
+        time.sleep(0.2 if waited < 10 else 0.5)  # most waits are short, but some take hours
     return True
 
 
