@@ -49,6 +49,7 @@ var namedDrivers = map[string]map[string]int{
 		"deploy/support/unseen_errors.go": 1, "deploy/secrets_users.go": 1, "policy/signatures.go": 1,
 		"deploy/planning/images.go": 1,
 	},
+	"the word names the socket of libvirtd": {"daemon/sandboxed/hypervisor.go": 1},
 	"the word names the setting outbound.proxy": {
 		"platform/driverhost/scrub.go": 1, "platform/outbound/advice.go": 1,
 	},

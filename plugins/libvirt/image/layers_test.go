@@ -112,10 +112,16 @@ func TestDiskHasTheFilesOfTheLayers(t *testing.T) {
 	check(exec.Command("e2fsck", "-fn", i.Disk).Run())
 
 	for _, c := range [][2]string{
-		{"stat /app/b", "Mode: 04751"}, {"stat /app/b", "User: 7 Group: 8"}, {"stat /app/b", "Links: 2"},
-		{"ea_list /app/ping", "security.capability (20)"}, {"cat /app/old/y", "new"},
-		{"stat /app/gone", "not found"}, {"stat /app/old/x", "not found"}, {"stat /app/device", "not found"},
-		{"stat /var/lib/dbus/machine-id", "not found"}, {"stat /", "Mode: 0755"},
+		{"stat /app/b", "Mode: 04751"},
+		{"stat /app/b", "User: 7 Group: 8"},
+		{"stat /app/b", "Links: 2"},
+		{"ea_list /app/ping", "security.capability (20)"},
+		{"cat /app/old/y", "new"},
+		{"stat /app/gone", "not found"},
+		{"stat /app/old/x", "not found"},
+		{"stat /app/device", "not found"},
+		{"stat /var/lib/dbus/machine-id", "not found"},
+		{"stat /", "Mode: 0755"},
 	} {
 		if got := debugfs(i.Disk, c[0]); !strings.Contains(got, c[1]) || strings.Contains(got, "of-node") {
 			t.Errorf("%s: got %s, want %q", c[0], got, c[1])
