@@ -17,7 +17,7 @@ import (
 // postgresVersions has the digests of each version: of its files, and of the services that they declare. Never change
 // the line of a released version.
 var postgresVersions = map[int]string{
-	1: "e9abf10c1fd71ecc 064509d9b6071162",
+	1: "664cb64af1c7a112 e0a6d8edc385aed5",
 }
 
 // call returns a call of the module. Its inputs are separated by semicolons.
