@@ -274,6 +274,17 @@ func TestDamagedDiskIsNotExported(t *testing.T) {
 	check(s.Export(a.Digest, io.Discard))
 	check(os.Rename(writeFile(t, disk[:4096]), must(s.Open(a.Digest)).Disk))
 	wantError(t, s.Export(a.Digest, io.Discard), sdk.CodeInternal, "damaged")
+
+	// The hint brings the image back, and keeps the damaged one.
+	_, hint, _ := strings.Cut(s.Export(a.Digest, io.Discard).Error(), "after: ")
+	check(exec.Command("sh", "-c", hint).Run())
+	check(s.Fetch(t.Context(), a, nil))
+	check(s.Export(a.Digest, io.Discard))
+	must(s.Prune(nil))
+	check(s.Sweep())
+	if kept := must(filepath.Glob(s.Dir + "/*/disk")); len(kept) != 1 {
+		t.Errorf("want only the damaged disk, got %q", kept)
+	}
 }
 
 func TestContainerImagesInARegistry(t *testing.T) {

@@ -217,9 +217,10 @@ func (s Store) Export(pinned string, w io.Writer) error {
 		written.sums[filepath.Base(path)] = sum.Digest()
 	}
 
-	// Guests may be using it, so only an operator removes it.
+	// Guests may be using it, and it may be the only copy. So it stays, and the advice deletes nothing.
 	if written.digest() != pinned {
-		return fmt.Errorf("%s is damaged: remove that directory, and the node fetches the image again", s.path(pinned))
+		return fmt.Errorf("%s is damaged. If its source, another node or a backup has the image, the node fetches it "+
+			"after: mv %[1]q %q", s.path(pinned), s.path(pinned)+".damaged")
 	}
 	return archive.Close()
 }
