@@ -55,3 +55,26 @@ func TestContainersThatNeedTheirMachine(t *testing.T) {
 	adopting := harness.Declare(t, container("db", "test -f /data/real", "", fmt.Sprintf(volume, "adopt")))
 	s.expect(0, "apply -rehearse "+adopting, "the change works", "a copy of engine:pg")
 }
+
+func TestDrillGoesOnWithoutItsEngine(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	engine, err := dockertest.StartSparing(context.Background())
+	dockertest.Need(t, err)
+	t.Cleanup(func() { harness.FailOn(t, engine.Stop()) })
+	harness.LoadImage(t, engine, "app:1", nil)
+	s := newSite(t, processTarget+fmt.Sprintf(`compute "docker" "local" { endpoint = %q }`, engine.Endpoint),
+		"env", harness.PathWithBroken(t, "dockerd"))
+
+	s.ApplyDiary(harness.Diary{Name: "notes", Volume: "data", Word: "x"})
+	s.ApplyDeclarations(`service "db" {
+		artifact { source = "127.0.0.1:1/app:1" }
+		compute "docker" { command = ["sh", "-ec", "echo >/data/rows; exec busybox sleep 9999"] }
+		volume "data" { path = "/data" }
+		grace = "1s"
+		rollout { bake = "0s" }
+	}`)
+	s.backUp()
+
+	s.expect(1, "backup drill", "notes: started", "db: failed: dockerd does not start in the sandbox: it is broken")
+}

@@ -12,9 +12,19 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// haltingDisk has a boot sector that stops the processor, and 300 MiB that cannot be compressed.
-const haltingDisk = `{ printf '\372\364'; head -c 508 /dev/zero; printf '\125\252'
-	head -c 300M /dev/urandom; } >db.raw`
+// haltingSector prints a boot sector that stops the processor.
+const haltingSector = `printf '\372\364'; head -c 508 /dev/zero; printf '\125\252'`
+
+// haltingDisk has that sector, and 300 MiB that cannot be compressed.
+const haltingDisk = "{ " + haltingSector + "; head -c 300M /dev/urandom; } >db.raw"
+
+// haltingService runs the disk in a directory.
+const haltingService = `service "db" {
+	grace = "1s"
+	artifact { source = "%s/db.raw" }
+	compute "libvirt" {}
+	rollout { bake = "0s" }
+}`
 
 func TestBackupNeedsNoRoomForADisk(t *testing.T) {
 	soak.Only(t)
@@ -31,12 +41,7 @@ func TestBackupNeedsNoRoomForADisk(t *testing.T) {
 	c := harness.StartCluster(t, options, onSmallDisk)
 	c.AwaitOutput(" healthy", "driver", "show", "libvirt")
 	want := harness.ScriptIn(t, h.Dir, haltingDisk+"; cksum <db.raw")
-	c.ApplyDeclarations(fmt.Sprintf(`service "db" {
-		grace = "1s"
-		artifact { source = "%s/db.raw" }
-		compute "libvirt" {}
-		rollout { bake = "0s" }
-	}`, h.Dir))
+	c.ApplyDeclarations(fmt.Sprintf(haltingService, h.Dir))
 
 	repository, password := harness.ResticPlace(t)
 	c.Must("backup", "init", repository, "-password-file", password)
@@ -46,7 +51,16 @@ func TestBackupNeedsNoRoomForADisk(t *testing.T) {
 
 	c = harness.StartCluster(t, options, onSmallDisk)
 	c.Must("backup", "restore", "-all", "-yes", "-repository", repository, "-password-file", password)
-	if got := harness.ScriptIn(t, h.Dir, "cat storage/*/images/*/disk | cksum"); got != want {
-		t.Errorf("the restored disk has the checksum %s, want %s", got, want)
+	wantDisk := func(which string) {
+		if got := harness.ScriptIn(t, h.Dir, "cat storage/*/images/*/disk | cksum"); got != want {
+			t.Errorf("the %s disk has the checksum %s, want %s", which, got, want)
+		}
 	}
+	wantDisk("restored")
+
+	// Only the backup has a whole copy now. The next one is complete all the same, and nothing is left to clear up.
+	c.Must("backup", "resume")
+	harness.ScriptIn(t, h.Dir, "echo rot | dd bs=1M seek=100 conv=notrunc of=$(echo storage/*/images/*/disk)")
+	c.Must("backup", "create")
+	wantDisk("repaired")
 }

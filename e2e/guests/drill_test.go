@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/e2e/soak"
 )
 
@@ -82,4 +83,27 @@ func TestDrillBootsADisk(t *testing.T) {
 	if now, data := s.virsh("list --name"), s.run("ls /data"); now != live || data != "orders" {
 		t.Errorf("the drills have changed production: guest %s instead of %s, with the files %q", now, live, data)
 	}
+}
+
+func TestDrillGoesOnWithoutLibvirt(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	h, bin := harness.StartLibvirt(t)
+	config := h.Dir + "/instard.hcl"
+	harness.FailOn(t, os.WriteFile(config, []byte(h.Target()+`compute "process" "local" {}`), 0o600))
+	path := harness.PathWithBroken(t, "libvirtd")
+	wrap := func(command []string) []string { return append([]string{"env", path}, command...) }
+	c := harness.StartCluster(t, node.Options{Bin: bin, Config: config, Wrap: wrap}, func(string) {})
+	c.AwaitOutput(" healthy", "driver", "show", "libvirt")
+
+	harness.ScriptIn(t, h.Dir, "{ "+haltingSector+"; head -c 1M /dev/zero; } >db.raw")
+	c.ApplyDeclarations(fmt.Sprintf(haltingService, h.Dir))
+	c.ApplyDiary(harness.Diary{Name: "notes", Volume: "data", Word: "x"})
+	repository, password := harness.ResticPlace(t)
+	c.Must("backup", "init", repository, "-password-file", password)
+	c.Must("backup", "create")
+
+	c.MustContain(strings.Join(strings.Fields(c.Must("backup", "drill")), " "),
+		"notes: started", "db: not tested: libvirtd does not start in the sandbox: it is broken")
+	c.WantExit(1, "not tested", "backup", "drill", "db", "notes")
 }

@@ -54,7 +54,7 @@ func (r *run) prepare(ctx context.Context, s *state.State) ([]daemon.Target, err
 
 func (r *run) isProcess(s *core.Spec) bool { return r.Drivers.Of(s).Can(core.CapProcesses) }
 
-// startTargets returns one target for each driver that the drill needs.
+// startTargets returns one target for each driver that the drill needs, and whose backend has started.
 func (r *run) startTargets(ctx context.Context, specs []core.Spec) ([]daemon.Target, error) {
 	used := map[*core.Driver][]core.Spec{}
 	for _, s := range r.plan { // the data of a service is restored also if it does not run
@@ -72,25 +72,19 @@ func (r *run) startTargets(ctx context.Context, specs []core.Spec) ([]daemon.Tar
 		}
 	}
 
+	for _, b := range r.backends(ctx, networks) {
+		if err := r.startFor(used, b); err != nil {
+			return nil, err
+		}
+	}
+
 	targets := []daemon.Target{{Kind: core.DriverTraffic, Driver: core.LinkDriver, Name: "local"}}
 	for d, its := range used {
 		config := r.targetConfig(d, its)
 		decode := func([]core.Attribute, bool) (json.RawMessage, error) { return json.Marshal(config) }
 		targets = append(targets, daemon.Target{Kind: core.DriverCompute, Driver: d.Name, Name: "local", Decode: decode})
 	}
-
-	if slices.ContainsFunc(specs, func(s core.Spec) bool { return r.Drivers.Of(&s).Can(core.CapGuests) }) {
-		r.say("starting libvirt")
-		if err := startHypervisor(ctx, r.Dir); err != nil {
-			return nil, err
-		}
-	}
-
-	if networks == nil {
-		return targets, nil
-	}
-	r.say("starting a container engine")
-	return targets, startEngine(ctx, r.Dir, networks)
+	return targets, nil
 }
 
 // targetConfig returns the configuration of a compute target. It allows what production has allowed.
