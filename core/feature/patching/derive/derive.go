@@ -86,7 +86,13 @@ func (r *Runner) Types(compute core.Compute) ([]string, error) {
 	case compute.Driver == core.ImageDriver:
 		return []string{"deb", "apk", "rpm"}, nil
 	case r.borrowsEngine(compute.Driver):
-		return r.Types(core.Compute{Driver: core.ImageDriver})
+		// Only the export of an image shows whether it has layers, so the error must serve for both kinds.
+		types, err := r.Types(core.Compute{Driver: core.ImageDriver})
+		if err != nil {
+			return nil, fmt.Errorf("for a disk, as from Packer: %w. For an image from a Dockerfile: %w",
+				r.lacksCommand(compute.Driver), err)
+		}
+		return types, nil
 	}
 	return nil, r.lacksCommand(compute.Driver)
 }

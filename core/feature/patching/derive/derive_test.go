@@ -81,8 +81,10 @@ func TestGuestNeedsAnEngineAndLayers(t *testing.T) {
 			return []core.Driver{{Kind: core.DriverCompute, Name: "libvirt", Capabilities: []string{core.CapLayers}}}
 		},
 	}
-	if _, err := r.Types(core.Compute{Driver: "libvirt"}); !strings.Contains(fmt.Sprint(err), "no target docker") {
-		t.Errorf("without an engine: %v", err)
+	for _, want := range []string{"no target docker", `no block derive "libvirt"`} {
+		if _, err := r.Types(core.Compute{Driver: "libvirt"}); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("without an engine: %v, want %q", err, want)
+		}
 	}
 
 	r.Targets = append(r.Targets, datadir.Target{Kind: core.DriverCompute, Driver: "docker", Name: "local"})
