@@ -158,7 +158,7 @@ func (w *workshop) underLoad(work func()) {
 	work()
 }
 
-// All parts share one image, because it takes long to build. Each of the eight guests needs over a minute of a core.
+// All parts share one image, because it takes long to build. Each of the nine guests needs over a minute of a core.
 func TestGuestsFromADockerfile(t *testing.T) {
 	soak.Only(t, soak.Host)
 	w := newWorkshop(t)
@@ -171,6 +171,7 @@ func TestGuestsFromADockerfile(t *testing.T) {
 	w.part(t, "guide", w.followGuide)
 	w.part(t, "restore", func() { w.restoreOnAnEmptyNode(t) })
 	w.part(t, "likeness", w.compareWithContainer)
+	w.part(t, "entrypoint", w.prepareBeforeServices)
 }
 
 // part runs a subtest, so that the next one runs also after its failure.

@@ -1,11 +1,8 @@
 package guests
 
 import (
-	"os"
 	"path/filepath"
 	"strings"
-
-	"github.com/instarhq/instar/e2e/lib/harness"
 )
 
 // likeness is a project whose program describes its surroundings. It notes its stop signal in its volume.
@@ -65,12 +62,7 @@ service "twin" {
 }
 
 func (w *workshop) compareWithContainer() {
-	dir := filepath.Join(w.home, "twin")
-	harness.FailOn(w.T, os.Mkdir(dir, 0o700))
-	for name, text := range likeness {
-		harness.FailOn(w.T, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))
-	}
-	w.sh("docker build -q -t instar-site .")
+	w.writeProject("twin", likeness)
 	w.SetSecretValue("word", "sesame", "twin")
 	w.MustContain(w.sh("cd ../twin; instar apply -yes twin.hcl"), "VOLUME /cache")
 

@@ -48,7 +48,7 @@ func (t *tree) readProcess(c *oci.ImageConfig) (*Process, error) {
 	}
 
 	// systemd is running already. The shell of a base image would end at once, and the guest with it.
-	if isInit(p.Entrypoint) || isInit(p.Command) {
+	if isInit(slices.Concat(p.Entrypoint, p.Command)) || isInit(p.Entrypoint) {
 		p.Entrypoint, p.Command = nil, nil
 	}
 	if len(p.Entrypoint) == 0 && isShell(p.Command) {
@@ -76,9 +76,33 @@ func (t *tree) readProcess(c *oci.ImageConfig) (*Process, error) {
 	return p, nil
 }
 
+// Commands returns what a guest runs before the services of its image, and what it runs beside them. Both may be empty.
+// A command of the service replaces CMD.
+func (p *Process) Commands(command []string) (setup, program []string) {
+	if len(command) == 0 {
+		command = p.Command
+	}
+
+	// An ENTRYPOINT in the shell form ignores its arguments.
+	if !isInit(command) || isShellForm(p.Entrypoint) {
+		return nil, slices.Concat(p.Entrypoint, command)
+	}
+	if len(p.Entrypoint) == 0 {
+		return nil, nil
+	}
+
+	// Such an ENTRYPOINT prepares the system, and then executes its arguments. In a guest, systemd runs already, and
+	// starts the services when the ENTRYPOINT has ended.
+	return slices.Concat(p.Entrypoint, []string{"/bin/true"}), nil
+}
+
+func isShellForm(command []string) bool {
+	return len(command) == 3 && command[1] == "-c" && isShell(command[:1])
+}
+
 // isInit also knows the shell form of a Dockerfile: CMD /sbin/init.
 func isInit(command []string) bool {
-	if len(command) == 3 && command[1] == "-c" {
+	if isShellForm(command) {
 		command = strings.Fields(command[2])
 	}
 	inits := []string{"/sbin/init", "/lib/systemd/systemd", "/bin/systemd"}

@@ -39,6 +39,13 @@ install_file() { # NAME PATH MODE
   mount -o bind "/run/instar/files/$1" "$2"
 }
 
+# The ENTRYPOINT of an image whose CMD is init. Its output goes to the console.
+run_setup() {
+  (set -a && . $seed/env && . /run/instar/seed/setup) </dev/null 2>&1 && return
+  echo "instar: the ENTRYPOINT has failed with status $?; with CMD /sbin/init, it runs before the network starts"
+  return 1
+}
+
 mkdir -p /run/instar/files
 chmod 700 /run/instar/files
 ln -sf $seed/env /run/instar/env

@@ -31,21 +31,29 @@ func imageEnv(p *rootfs.Process) (env map[string]string, others []string) {
 	return env, others
 }
 
-// addProcess adds the command of an image. A command of the service replaces its CMD.
+// addProcess adds the commands of an image. A command of the service replaces its CMD.
 func (s Seed) addProcess(p *rootfs.Process, command []string, hostname string) {
-	if len(command) == 0 {
-		command = p.Command
+	setup, program := p.Commands(command)
+	if len(setup) > 0 {
+		s["setup"] = []byte(execScript(p, setup, hostname))
 	}
-	command = slices.Concat(p.Entrypoint, command)
-	if len(command) == 0 {
+	if len(program) == 0 {
 		return
 	}
 
+	if p.StopSignal != 0 {
+		s["signal"] = []byte(strconv.Itoa(p.StopSignal))
+	}
+	s["command"] = fmt.Appendf(nil, "/bin/chown %s /run/instar/stdout /run/instar/stderr\n%s",
+		ownerOf(p), execScript(p, program, hostname))
+}
+
+// execScript returns the lines that execute a command with the user, the directory and the variables of an image.
+func execScript(p *rootfs.Process, command []string, hostname string) string {
 	env := []string{"/usr/bin/env"}
 	if p.StopSignal != 0 {
 		// A shell starts a job with SIGINT and SIGQUIT ignored.
 		env = append(env, "--default-signal")
-		s["signal"] = []byte(strconv.Itoa(p.StopSignal))
 	}
 	_, others := imageEnv(p)
 
@@ -56,13 +64,11 @@ func (s Seed) addProcess(p *rootfs.Process, command []string, hostname string) {
 
 	// Every system has chroot of coreutils, which here only changes the user. The PATH of the image may have anything.
 	become := []string{"/usr/sbin/chroot", "--skip-chdir", "--userspec=" + ownerOf(p), groups, "/"}
-	s["command"] = fmt.Appendf(nil, `/bin/chown %s /run/instar/stdout /run/instar/stderr
-/bin/mkdir -p %[2]s && cd %[2]s || exit 125
+	return fmt.Sprintf(`/bin/mkdir -p %[1]s && cd %[1]s || exit 125
 [ -n "${HOME+set}" ] || HOME=%s
 [ -n "${HOSTNAME+set}" ] || HOSTNAME=%s
 exec %s
-`, ownerOf(p), quote(p.Dir), quote(p.Home), quote(hostname),
-		quoteAll(slices.Concat(env, []string{"--"}, others, become, command)))
+`, quote(p.Dir), quote(p.Home), quote(hostname), quoteAll(slices.Concat(env, []string{"--"}, others, become, command)))
 }
 
 // ownerOf returns the user of a process for chown. The plus says that it is a number.

@@ -143,6 +143,9 @@ func (s Seed) addMounts(spec sdk.InstanceSpec, p *rootfs.Process) error {
 			script = fmt.Appendf(script, "chown %s /run/instar/files/%s\n", ownerOf(p), name)
 		}
 	}
+	if s["setup"] != nil {
+		script = append(script, "run_setup\n"...)
+	}
 	s["prepare"] = script
 	return nil
 }
