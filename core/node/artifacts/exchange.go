@@ -144,8 +144,8 @@ func (x *Exchange) Needed(parts core.SnapshotParts) []core.SnapshotArtifact {
 	return needed
 }
 
-// Export implements snapshot.Artifacts. The artifact comes from this node's driver, which fetches it first if
-// necessary, or from another node.
+// Export writes an artifact. It comes from this node's driver, which fetches it first if necessary, or from another
+// node.
 func (x *Exchange) Export(ctx context.Context, driver string, digest core.Digest, w io.Writer) error {
 	key, out := artifactKey{driver, digest}, &counted{w: w}
 
@@ -182,9 +182,17 @@ func (x *Exchange) exportFromAnyNode(ctx context.Context, driver string, digest 
 			return driverhost.Error(x.export(ctx, key, out))
 		}
 		artifact := state.RollbackArtifacts(x.State.View())[driver][digest]
-		if err = client.Fetch(ctx, driverhost.Artifact(artifact), nil); err == nil {
-			return driverhost.Error(x.export(ctx, key, out))
+		if err = client.Fetch(ctx, driverhost.Artifact(artifact), nil); err != nil {
+			continue
 		}
+
+		// A driver may be able to run an artifact that it has unpacked, and yet lack the original.
+		err = x.export(ctx, key, out)
+		isLacking := out.n == 0 && elsewhere(err)
+		if isLacking && !isImage && x.supplyTarget(ctx, target, key) == nil {
+			err = x.export(ctx, key, out)
+		}
+		return driverhost.Error(err)
 	}
 	if len(x.targets(driver)) > 0 {
 		return driverhost.Error(err)

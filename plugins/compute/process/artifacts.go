@@ -30,8 +30,13 @@ func (t *target) Fetch(ctx context.Context, a sdk.Artifact, progress func(sdk.Fe
 	if progress != nil {
 		report = func(done, total int64) { progress(sdk.FetchProgress{Done: done, Total: total}) }
 	}
-	_, err := t.store.Tree(ctx, artifact.Ref(a), report)
-	return err
+	if _, err := t.store.Tree(ctx, artifact.Ref(a), report); err != nil {
+		return err
+	}
+
+	// An export removes a damaged blob, and the tree stays. Instances need only the tree, so a lost source is no error.
+	_ = t.store.FetchBlob(ctx, artifact.Ref(a), report)
+	return nil
 }
 
 // tree returns the tree of an instance's artifact, or the zero Tree if it has none.

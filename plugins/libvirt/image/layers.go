@@ -46,7 +46,7 @@ func (s Store) layers() *blobs.Store { return &blobs.Store{Dir: filepath.Join(s.
 
 // isWhole reports whether the store can export an image. An export removes layers that are damaged.
 func (s Store) isWhole(pinned string) bool {
-	if !s.has(pinned) {
+	if !s.has(pinned) || s.isDamaged(pinned) {
 		return false
 	}
 	_, err := os.Stat(filepath.Join(s.path(pinned), processFile))

@@ -268,25 +268,6 @@ func TestDamagedLayersReturnWithoutANewDisk(t *testing.T) {
 	}
 }
 
-func TestDamagedDiskIsNotExported(t *testing.T) {
-	s := newStore(t)
-	a := must(s.Resolve(t.Context(), sdk.Artifact{Source: writeFile(t, disk)}))
-	check(s.Export(a.Digest, io.Discard))
-	check(os.Rename(writeFile(t, disk[:4096]), must(s.Open(a.Digest)).Disk))
-	wantError(t, s.Export(a.Digest, io.Discard), sdk.CodeInternal, "damaged")
-
-	// The hint brings the image back, and keeps the damaged one.
-	_, hint, _ := strings.Cut(s.Export(a.Digest, io.Discard).Error(), "after: ")
-	check(exec.Command("sh", "-c", hint).Run())
-	check(s.Fetch(t.Context(), a, nil))
-	check(s.Export(a.Digest, io.Discard))
-	must(s.Prune(nil))
-	check(s.Sweep())
-	if kept := must(filepath.Glob(s.Dir + "/*/disk")); len(kept) != 1 {
-		t.Errorf("want only the damaged disk, got %q", kept)
-	}
-}
-
 func TestContainerImagesInARegistry(t *testing.T) {
 	needRoot(t)
 	dir := t.TempDir() // with files by tag or digest

@@ -7,7 +7,6 @@ import (
 	"bufio"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -189,6 +188,9 @@ func (s Store) commit(d *draft) error {
 	if err := errors.Join(os.Chmod(d.dir, 0o755), durable.SyncDir(d.dir)); err != nil {
 		return err
 	}
+	if s.isDamaged(d.digest()) {
+		return s.repair(d)
+	}
 	if err := durable.Rename(d.dir, s.path(d.digest())); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
@@ -205,6 +207,16 @@ func (s Store) Export(pinned string, w io.Writer) error {
 		return s.layers().Export(digest.Digest(pinned), w)
 	}
 
+	// Without a byte of the damaged disk, the node can still turn to another source.
+	if s.isDamaged(pinned) {
+		if err := s.exportDisk(pinned, i, io.Discard); err != nil {
+			return err
+		}
+	}
+	return s.exportDisk(pinned, i, w)
+}
+
+func (s Store) exportDisk(pinned string, i Image, w io.Writer) error {
 	archive, written := tar.NewWriter(w), draft{sums: map[string]digest.Digest{}}
 	for _, path := range []string{i.Disk, i.Initramfs, i.Kernel} {
 		if path == "" {
@@ -217,10 +229,11 @@ func (s Store) Export(pinned string, w io.Writer) error {
 		written.sums[filepath.Base(path)] = sum.Digest()
 	}
 
-	// Guests may be using it, and it may be the only copy. So it stays, and the advice deletes nothing.
 	if written.digest() != pinned {
-		return fmt.Errorf("%s is damaged. If its source, another node or a backup has the image, the node fetches it "+
-			"after: mv %[1]q %q", s.path(pinned), s.path(pinned)+".damaged")
+		return s.noteDamage(pinned)
+	}
+	if err := s.forgetDamage(pinned); err != nil {
+		return err
 	}
 	return archive.Close()
 }

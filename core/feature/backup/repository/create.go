@@ -235,10 +235,10 @@ func (r *runner) exporter(b *core.Backup) notingExporter {
 	return notingExporter{Artifacts: r.Maker.Artifacts, view: view, inUse: state.Artifacts(view), backup: b}
 }
 
-func (n notingExporter) Export(ctx context.Context, driver string, digest core.Digest, w io.Writer) error {
-	err := n.Artifacts.Export(ctx, driver, digest, w)
+func (n notingExporter) Save(ctx context.Context, a core.SnapshotArtifact, save func(snapshot.Export) error) error {
+	err := n.Artifacts.Save(ctx, a, save)
 	if err != nil {
-		n.noteGap(driver, digest, err)
+		n.noteGap(a.Driver, a.Digest, err)
 	}
 	return err
 }

@@ -2,10 +2,10 @@ package repository
 
 import (
 	"context"
-	"io"
 	"slices"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/feature/backup/snapshot"
 	"github.com/instarhq/instar/core/platform/backupindex"
 	"github.com/instarhq/instar/core/platform/restic"
 	"github.com/instarhq/instar/core/state"
@@ -31,13 +31,17 @@ func (r *runner) saveImages(ctx context.Context, repository *restic.Repository, 
 		if !n.isImage(a) {
 			continue
 		}
-		saved, err := repository.Backup(ctx, restic.Source{
-			Paths: []string{backupindex.ImageFile}, Host: b.Cluster, Tags: backupindex.ImageTags(&b.BackupSummary, a.Digest),
-			Stream: func(ctx context.Context, w io.Writer) error { return n.Artifacts.Export(ctx, a.Driver, a.Digest, w) },
+
+		var saved restic.Summary
+		err := n.Save(ctx, a, func(export snapshot.Export) (err error) {
+			saved, err = repository.Backup(ctx, restic.Source{
+				Paths: []string{backupindex.ImageFile}, Host: b.Cluster, Stream: export,
+				Tags: backupindex.ImageTags(&b.BackupSummary, a.Digest),
+			})
+			return err
 		})
 		if err != nil {
-			n.noteGap(a.Driver, a.Digest, err)
-			continue
+			continue // the backup has its gap
 		}
 		b.Images = append(b.Images, core.BackupImage{Digest: a.Digest, Snapshot: saved.ID, Bytes: saved.Bytes})
 		b.Bytes, added = b.Bytes+saved.Bytes, added+saved.Added

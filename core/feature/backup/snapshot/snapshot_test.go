@@ -49,12 +49,14 @@ func (s shelf) Needed(core.SnapshotParts) []core.SnapshotArtifact {
 	return out
 }
 
-func (s shelf) Export(_ context.Context, _ string, digest core.Digest, w io.Writer) error {
-	if s[digest] == nil {
-		return errors.New("it has gone")
-	}
-	_, err := w.Write(s[digest])
-	return err
+func (s shelf) Save(_ context.Context, a core.SnapshotArtifact, save func(snapshot.Export) error) error {
+	return save(func(_ context.Context, w io.Writer) error {
+		if s[a.Digest] == nil {
+			return errors.New("it has gone")
+		}
+		_, err := w.Write(s[a.Digest])
+		return err
+	})
 }
 
 type fixture struct {

@@ -23,9 +23,13 @@ type Artifacts interface {
 	Needed(parts core.SnapshotParts) []core.SnapshotArtifact
 	// UnsavedVolumes returns the volumes that are in none of the needed artifacts, with the reasons and without digests.
 	UnsavedVolumes() []core.MissingArtifact
-	// Export writes an artifact in the form that the driver's import reads; CodeUnsupported if the driver cannot export.
-	Export(ctx context.Context, driver string, digest core.Digest, w io.Writer) error
+	// Save calls save with an export of an artifact. If that export breaks off, it calls save again with another one.
+	// CodeUnsupported: the driver cannot export.
+	Save(ctx context.Context, a core.SnapshotArtifact, save func(Export) error) error
 }
+
+// Export writes an artifact in the form that the driver's import reads.
+type Export = func(ctx context.Context, w io.Writer) error
 
 // Maker creates snapshot files.
 type Maker struct {
@@ -108,7 +112,10 @@ func (m *Maker) collect(
 	}
 	for _, a := range m.Artifacts.Needed(parts) {
 		file := filepath.Join(dir, fmt.Sprintf("artifact-%d", len(files)))
-		part, err := spool(file, func(w io.Writer) error { return m.Artifacts.Export(ctx, a.Driver, a.Digest, w) })
+		err := m.Artifacts.Save(ctx, a, func(export Export) (err error) {
+			a.Part, err = spool(file, func(w io.Writer) error { return export(ctx, w) })
+			return err
+		})
 		if ctx.Err() != nil {
 			return nil, fmt.Errorf("snapshot: %w", ctx.Err())
 		}
@@ -116,17 +123,15 @@ func (m *Maker) collect(
 			manifest.Missing = append(manifest.Missing, core.MissingArtifact{
 				Driver: a.Driver, Digest: a.Digest, Reason: err.Error(),
 			})
-			_ = os.Remove(file)
 			continue
 		}
-		a.Part = part
 		manifest.Artifacts = append(manifest.Artifacts, a)
 		files = append(files, file)
 	}
 	return files, nil
 }
 
-// spool writes a part to a file, and returns its size and digest.
+// spool writes a part to a file, and returns its size and digest. After a failure, there is no file.
 func spool(path string, write func(io.Writer) error) (core.Part, error) {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -138,7 +143,11 @@ func spool(path string, write func(io.Writer) error) (core.Part, error) {
 	if closing := f.Close(); err == nil {
 		err = closing
 	}
-	return core.Part{Bytes: counted.n, Digest: core.Digest("sha256:" + hex.EncodeToString(sum.Sum(nil)))}, err
+	if err != nil {
+		_ = os.Remove(path) // its directory is removed later
+		return core.Part{}, err
+	}
+	return core.Part{Bytes: counted.n, Digest: core.Digest("sha256:" + hex.EncodeToString(sum.Sum(nil)))}, nil
 }
 
 type counter struct {

@@ -148,8 +148,8 @@ func checksum(source, want, digest string) error {
 	return sdk.InvalidConfig("artifact.checksum", "%s has %s, not %s", source, digest, want)
 }
 
-// fetch copies the blob of a pinned artifact into the store if it is missing.
-func (s *Store) fetch(ctx context.Context, ref Ref, progress Progress) error {
+// FetchBlob copies the blob of a pinned artifact into the store if it is missing.
+func (s *Store) FetchBlob(ctx context.Context, ref Ref, progress Progress) error {
 	if exists(s.blob(ref.Digest)) {
 		return nil
 	}

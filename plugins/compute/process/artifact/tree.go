@@ -50,7 +50,7 @@ func (s *Store) Tree(ctx context.Context, ref Ref, progress Progress) (tree Tree
 	if tree, _, err := s.current(ref.Digest); err != nil || tree.Name != "" {
 		return tree, err
 	}
-	if err := s.fetch(ctx, ref, progress); err != nil {
+	if err := s.FetchBlob(ctx, ref, progress); err != nil {
 		return Tree{}, err
 	}
 	unlock, err := s.work.Lock(ctx, ref.Digest)
