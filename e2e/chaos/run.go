@@ -26,6 +26,9 @@ type Config struct {
 	Duration time.Duration
 	Seed     uint64
 	Out      io.Writer // for the output
+
+	// OnFailure gets the nodes of a failed run, while their logs still exist. It may be nil.
+	OnFailure func([]*node.Node)
 }
 
 // run is one run.
@@ -62,6 +65,12 @@ func Run(ctx context.Context, config Config) (err error) {
 	if err := r.setUp(ctx); err != nil {
 		return err
 	}
+	defer func() {
+		if err != nil && r.OnFailure != nil {
+			r.OnFailure(r.cluster.Nodes)
+		}
+	}()
+
 	busy, stop := context.WithCancel(ctx)
 	defer stop()
 	var group sync.WaitGroup

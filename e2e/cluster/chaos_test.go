@@ -8,6 +8,7 @@ import (
 	"github.com/instarhq/instar/e2e/chaos"
 	"github.com/instarhq/instar/e2e/lib/harness"
 	"github.com/instarhq/instar/e2e/lib/need"
+	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/e2e/soak"
 )
 
@@ -21,6 +22,10 @@ func TestChaos(t *testing.T) {
 	config := chaos.Config{
 		Bin: harness.Built.Bin, Shop: harness.Built.Shop, Race: soak.Race(), Duration: 3 * time.Minute,
 		Seed: uint64(time.Now().Unix()), Out: t.Output(),
+		OnFailure: func(nodes []*node.Node) {
+			t.Fail()
+			node.KeepLogs(t, nodes...)
+		},
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), config.Duration+10*time.Minute)
 	defer cancel()
