@@ -40,9 +40,12 @@ func StepsOf(t *testing.T, file, title string) []Step {
 		t.Fatalf("%s has no section called %s with one after it", file, title)
 	}
 	var steps []Step
-	inside := false
+	inside, indent := false, ""
 	for line := range strings.Lines(section) {
-		line = strings.TrimRight(line, "\n")
+		if before, _, isFence := strings.Cut(line, "```"); isFence && strings.TrimSpace(before) == "" {
+			indent = before // of a block in a list
+		}
+		line = strings.TrimPrefix(strings.TrimRight(line, "\n"), indent)
 		command, isCommand := strings.CutPrefix(line, "$ ")
 		switch {
 		case strings.HasPrefix(line, "```"):
