@@ -58,7 +58,7 @@ func TestCommitsBringRowsBack(t *testing.T) {
 	install, archive := guide(t, "Installing", "sh"), guide(t, "Starting the archive", "sh")
 	s.must(s.Write("../first.hcl", guide(t, "Starting the archive", "hcl")[0]))
 	s.must(s.DeployBy(t.Context(), "rm -r *; mv ../first.hcl db.hcl\n"+
-		strings.ReplaceAll(strings.Join(install, "")+archive[0], applying, "")+pushing+
+		strings.ReplaceAll(strings.Join(install[:2], "")+archive[0], applying, "")+pushing+
 		"instar source apply ~/source.hcl -yes; instar source sync infra -wait -timeout 10m"))
 	s.shell("! git grep -F -e 'PRIVATE KEY' -e not-a-secret -f ~/secrets/password")
 	s.startWriter()

@@ -32,6 +32,7 @@ func TestGuide(t *testing.T) {
 	s := openSite(t, patroni.Options{Hasty: true})
 	s.must(s.Deploy(t.Context()))
 
+	s.step("application", (*site).connectApplication)
 	s.step("operating", (*site).operate)
 	s.step("release of db", (*site).releaseHAProxy)
 	s.step("etcd's calls take the shortcut to the relay", func(s *site) {
@@ -43,6 +44,18 @@ func TestGuide(t *testing.T) {
 	s.startWriter()
 	s.step("key", (*site).changeKey)
 	s.step("machine", (*site).replaceMachine)
+}
+
+// connectApplication releases the service of the guide. Its program only waits, and psql gets its variables.
+func (s *site) connectApplication() {
+	out := s.shell(`mkdir ~/shop; cd ~/shop; printf '#!/bin/sh\nexec sleep 9999\n' >shop; chmod +x shop
+		cat >shop.hcl <<'END'` + "\n" + guide(s.T, "Installing", "hcl")[1] + "END\n" + guide(s.T, "Installing", "sh")[2] + `
+		instar apply shop.hcl -yes
+		instar run shop -- psql -Atc "select current_user || ' is in recovery: ' || pg_is_in_recovery()"
+		instar service delete shop -yes -wait`)
+	if !strings.Contains(out, "app is in recovery: false") {
+		s.Errorf("the application has not reached the primary:\n%s", out)
+	}
 }
 
 func (s *site) operate() {
