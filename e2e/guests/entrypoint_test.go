@@ -7,8 +7,8 @@ import (
 	"github.com/instarhq/instar/e2e/lib/harness"
 )
 
-// wholeSystem is a project whose ENTRYPOINT prepares a service of systemd, and then executes init. That service does not
-// start without the page, so it must come second.
+// wholeSystem is a project whose ENTRYPOINT prepares a service of systemd, and then executes init. That service does
+// not start without the page, so it must come second.
 var wholeSystem = map[string]string{
 	"Dockerfile": `FROM instar-site
 USER root

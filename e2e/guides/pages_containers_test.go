@@ -90,19 +90,22 @@ func TestPageOfCompose(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
 	m, p := newDockerMachine(t), openPage(t, "start/compose.md")
-	m.do("mkdir -p ~/.docker/cli-plugins; ln -s " + harness.DevelopmentTool(t, "docker-compose") + " ~/.docker/cli-plugins")
+	compose := harness.DevelopmentTool(t, "docker-compose")
+	m.do("mkdir -p ~/.docker/cli-plugins; ln -s " + compose + " ~/.docker/cli-plugins")
 	harness.LoadPostgresImage(t, m.engine)
 	m.do("docker build -t " + images.Registry + "/postgres:17 - <<'END'\n" + officialPostgres + "\nEND")
 	for _, version := range []string{"1.4", "1.5"} {
 		files := append(harness.InstalledFiles(t, []string{harness.PostgresPrograms(t) + "psql"}),
 			harness.ImageFile("www/version", version), harness.ImageFile("www/cgi-bin/order", orderPage))
-		harness.LoadImage(t, m.engine, "shop:"+version, files, "EXPOSE 8000", `CMD ["httpd", "-f", "-p", "8000", "-h", "/www"]`)
+		harness.LoadImage(t, m.engine, "shop:"+version, files,
+			"EXPOSE 8000", `CMD ["httpd", "-f", "-p", "8000", "-h", "/www"]`)
 	}
 	order := func(name, want string) {
 		m.await("curl -sS -m 20 127.0.0.1:8080/cgi-bin/order?"+name+"; echo", want+"\n")
 	}
 
-	local := strings.NewReplacer("registry.example/", images.Registry+"/", " postgres:17", " "+images.Registry+"/postgres:17")
+	local := strings.NewReplacer("registry.example/", images.Registry+"/",
+		" postgres:17", " "+images.Registry+"/postgres:17")
 	m.write("compose.yaml", local.Replace(p.block("yaml")))
 	m.write(".env", "DB_PASSWORD=a-long-password")
 	m.do("docker compose up -d")

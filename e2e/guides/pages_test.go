@@ -29,7 +29,8 @@ func newTerminal(t *testing.T, enter func([]string) []string, env ...string) ter
 	args := enter([]string{"bash"})
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Dir = filepath.Join(home, "shop")
-	cmd.Env = append([]string{"HOME=" + home, "LANG=C.UTF-8", "PATH=" + harness.Built.Bin + ":" + os.Getenv("PATH")}, env...)
+	path := harness.Built.Bin + ":" + os.Getenv("PATH")
+	cmd.Env = append([]string{"HOME=" + home, "LANG=C.UTF-8", "PATH=" + path}, env...)
 	harness.FailOn(t, os.Mkdir(cmd.Dir, 0o755))
 	return terminal{t: t, shell: harness.StartShell(t, cmd)}
 }

@@ -109,7 +109,8 @@ func TestPageOfPatching(t *testing.T) {
 	}
 	build("go.mod")
 	l.do("cp " + example + "/GHSA-*.json .")
-	l.apply(strings.NewReplacer(`"-listen", `, "", "/healthz", "/").Replace(openPage(t, "services/deployments.md").block("hcl")))
+	declaration := openPage(t, "services/deployments.md").block("hcl")
+	l.apply(strings.NewReplacer(`"-listen", `, "", "/healthz", "/").Replace(declaration))
 
 	steps := p.steps("From an advisory to the proof", 3)
 	l.do(steps[0].Command)
@@ -140,7 +141,8 @@ func TestPageOfTroubleshooting(t *testing.T) {
 		works; ./real "$@" &
 		while sleep 0.2; do works; done`)
 	l.do("chmod +x app/shop")
-	l.apply(strings.Replace(openPage(t, "services/deployments.md").block("hcl"), `source = "./shop"`, `source = "./app"`, 1))
+	declaration := openPage(t, "services/deployments.md").block("hcl")
+	l.apply(strings.Replace(declaration, `source = "./shop"`, `source = "./app"`, 1))
 	l.do("instar status -check")
 
 	l.do("touch " + outage)

@@ -38,8 +38,8 @@ func (s Store) forgetDamage(pinned string) error {
 	return nil
 }
 
-// repair replaces the parts of a damaged image with those of a draft that has its digest. A running guest keeps the file
-// that it has opened. The mark goes last, so a crash leaves an image that is repaired again.
+// repair replaces the parts of a damaged image with those of a draft that has its digest. A running guest keeps the
+// file that it has opened. The mark goes last, so a crash leaves an image that is repaired again.
 func (s Store) repair(d *draft) error {
 	for part := range d.sums {
 		if err := durable.Rename(filepath.Join(d.dir, part), filepath.Join(s.path(d.digest()), part)); err != nil {
