@@ -17,8 +17,8 @@ func TestSessionWithAFreshInstance(t *testing.T) {
 	t.Parallel()
 	j := newJobs(t)
 	j.Must(j.apply("1")...)
-	if code, out := j.Instar("run", "jobs", "--", "/bin/sh", "-c", "echo version $VERSION; exit 7"); code != 7 ||
-		!strings.Contains(out, "version 1\n") {
+	if code, out := j.Instar("run", "jobs", "--", "/bin/sh", "-c", "echo $PAGER $VERSION; exit 7"); code != 7 ||
+		!strings.Contains(out, "cat 1\n") {
 		t.Errorf("exit code %d, want 7:\n%s", code, out)
 	}
 

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"cmp"
 	"maps"
 
 	"github.com/instarhq/instar/core"
@@ -22,18 +23,22 @@ func asTask(r state.Reader, id string, spec *sdk.InstanceSpec) error {
 	spec.Command, spec.Terminal = run.Command, run.Terminal
 	spec.Checks, spec.Overlaps = nil, false
 	if run.Terminal {
-		spec.Env = maps.Clone(spec.Env)
-		if spec.Env == nil {
-			spec.Env = map[string]string{}
-		}
-		if spec.Env["TERM"] == "" {
-			spec.Env["TERM"] = "xterm-256color"
-		}
+		spec.Env = sessionEnv(spec.Env)
 	}
 	for i := range spec.Ports {
 		spec.Ports[i].Number = 0
 	}
 	return nil
+}
+
+// sessionEnv adds the defaults of a terminal to the variables of a service. A session has a terminal also if a script
+// has opened it. Programs such as psql and git would then start a pager, which waits for a key that never comes.
+func sessionEnv(service map[string]string) map[string]string {
+	env := map[string]string{}
+	maps.Copy(env, service)
+	env["TERM"] = cmp.Or(env["TERM"], "xterm-256color")
+	env["PAGER"] = cmp.Or(env["PAGER"], "cat")
+	return env
 }
 
 // isSession reports whether the instance has a terminal. Its output is not stored.
