@@ -102,7 +102,9 @@ func (s *site) recoverElsewhere(store *patroni.Store, chosen patroni.Moment) {
 
 	file := strings.Replace(guide(s.T, title, "hcl")[0], `"pg"`, `"pg-friday"`, 1)
 	next.must(next.Write("db.hcl", strings.Replace(file, "latest", afterLoss, 1)))
-	next.wantFailure(applying+" -detach; instar rollout watch pg-new-2/1", "has no later commit. A recovery reaches to")
+	// Two members wait for the recovery. The one that sees its failure first has the cause, and ends the other's rollout.
+	const watching = " -detach; instar rollout watch pg-new-2/1 || instar rollout watch pg-new-3/1"
+	next.wantFailure(applying+watching, "has no later commit. A recovery reaches to")
 	next.must(next.Write("db.hcl", file))
 	next.shell(applying)
 	next.must(next.CheckIsAt(s.Context(), chosen))
