@@ -1,8 +1,8 @@
 package agent
 
 import (
-	"context"
 	"cmp"
+	"context"
 	"maps"
 
 	"github.com/instarhq/instar/core"
