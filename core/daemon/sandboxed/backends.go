@@ -21,7 +21,7 @@ type backend struct {
 func (r *run) backends(ctx context.Context, networks []string) []backend {
 	return []backend{
 		{
-			name: "libvirt", capability: core.CapGuests, start: func() error { return startHypervisor(ctx, r.Dir) },
+			name: "a hypervisor", capability: core.CapGuests, start: func() error { return startHypervisor(ctx, r.Dir) },
 			// Some machines cannot run libvirt in a sandbox at all. Their drills must still be able to pass.
 			end: (*drill.Service).Skip,
 		},
