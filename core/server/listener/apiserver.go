@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -27,6 +28,8 @@ import (
 const (
 	// socketMode lets the owner and the group of the socket connect. Every user who can connect is an administrator.
 	socketMode = 0o660
+	// socketFolderMode lets the socket's group reach it, and nobody else replace it.
+	socketFolderMode = 0o755
 	// maxSocketPath is the length in bytes that fits into the address of a Unix socket on every system.
 	maxSocketPath = 103
 	// stopTimeout is the time for running requests to end after Stop was called.
@@ -181,6 +184,10 @@ func listenUnix(ctx context.Context, path string) (net.Listener, error) {
 		return nil, fmt.Errorf(
 			"the socket's path %s has %d bytes, at most %d work; choose a shorter one with -socket, or a shorter data directory",
 			path, len(path), maxSocketPath)
+	}
+	// /run is empty after each boot, and only systemd makes the folder of the packaged settings.
+	if err := os.MkdirAll(filepath.Dir(path), socketFolderMode); err != nil {
+		return nil, fmt.Errorf("the folder of the socket %s: %w; choose another path with -socket", path, err)
 	}
 	if info, err := os.Lstat(path); err == nil {
 		if info.Mode()&os.ModeSocket == 0 {
