@@ -74,12 +74,8 @@ func (s Settings) Export(dataDir string) error {
 		}
 	}
 
-	if s.Proxy != "" || len(s.NoProxy) > 0 {
-		direct := slices.Concat(alwaysDirect, s.NoProxy)
-		if inherited := firstOf(noProxyVariables); inherited != "" {
-			direct = append(direct, inherited)
-		}
-		if err := setAll(noProxyVariables, strings.Join(direct, ",")); err != nil {
+	if Proxy() != "" || len(s.NoProxy) > 0 {
+		if err := setAll(noProxyVariables, s.direct(firstOf(noProxyVariables))); err != nil {
 			return err
 		}
 	}
@@ -92,6 +88,19 @@ func (s Settings) Export(dataDir string) error {
 		return fmt.Errorf("outbound.ca: %w", err)
 	}
 	return os.Setenv(bundleVariable, bundle)
+}
+
+// direct returns the value of NO_PROXY that adds to an inherited one.
+func (s Settings) direct(inherited string) string {
+	if inherited == "*" { // curl and Python take it for all hosts only if it stands alone
+		return inherited
+	}
+
+	entries := slices.Concat(alwaysDirect, s.NoProxy)
+	if inherited != "" {
+		entries = append(entries, inherited)
+	}
+	return strings.Join(entries, ",")
 }
 
 func setAll(names []string, value string) error {

@@ -63,11 +63,6 @@ func TestExportAddsToTheEnvironment(t *testing.T) {
 	t.Setenv("https_proxy", "http://old.test")
 	t.Setenv("no_proxy", "inherited.test")
 
-	before := Fingerprint()
-	if err := (Settings{}).Export(t.TempDir()); err != nil || Fingerprint() != before {
-		t.Fatalf("without settings, the environment is %q: %v", Environment(), err)
-	}
-
 	s := Settings{Proxy: "http://new.test", NoProxy: []string{"listed.test"}, CA: "of the company"}
 	if err := s.Export(filepath.Join(t.TempDir(), "new")); err != nil {
 		t.Fatal(err)
@@ -76,6 +71,29 @@ func TestExportAddsToTheEnvironment(t *testing.T) {
 	for _, want := range []string{"https_proxy=http://new.test", "listed.test,inherited.test", "of the system\n", s.CA} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is not in:\n%s", want, got)
+		}
+	}
+}
+
+func TestWhatIsReachedDirectly(t *testing.T) {
+	always := strings.Join(alwaysDirect, ",")
+	for _, c := range []struct{ proxy, inherited, want string }{
+		{},
+		{proxy: "http://proxy.test", want: always},
+		{proxy: "http://proxy.test", inherited: ".corp.test", want: always + ",.corp.test"},
+		{proxy: "http://proxy.test", inherited: "*", want: "*"},
+	} {
+		clearEnvironment(t)
+		t.Setenv("HTTP_PROXY", c.proxy)
+		t.Setenv("NO_PROXY", c.inherited)
+		if err := (Settings{}).Export(t.TempDir()); err != nil {
+			t.Fatal(err)
+		}
+
+		for _, name := range noProxyVariables {
+			if got := os.Getenv(name); got != c.want {
+				t.Errorf("%+v: %s is %q", c, name, got)
+			}
 		}
 	}
 }
