@@ -14,13 +14,13 @@ func TestSocketInAFolderThatIsMissing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
+	defer func() { _ = l.Close() }()
 
 	conn, err := new(net.Dialer).DialContext(t.Context(), "unix", path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	if info, err := os.Stat(filepath.Dir(path)); err != nil || info.Mode()&0o022 != 0 {
 		t.Errorf("other users may write the socket's folder: %v, %v", info, err)
 	}
