@@ -75,8 +75,12 @@ func (s Settings) Export(dataDir string) error {
 	}
 
 	if Proxy() != "" || len(s.NoProxy) > 0 {
-		if err := setAll(noProxyVariables, s.direct(firstOf(noProxyVariables))); err != nil {
-			return err
+		// The two spellings may list different hosts, and each keeps its own.
+		either := firstOf(noProxyVariables)
+		for _, name := range noProxyVariables {
+			if err := os.Setenv(name, s.direct(cmp.Or(os.Getenv(name), either))); err != nil {
+				return fmt.Errorf("setting %s: %w", name, err)
+			}
 		}
 	}
 

@@ -98,6 +98,26 @@ func TestWhatIsReachedDirectly(t *testing.T) {
 	}
 }
 
+func TestWithoutSettingsOnlyLocalAddressesAreAdded(t *testing.T) {
+	clearEnvironment(t)
+	t.Setenv(bundleVariable, "system.pem")
+	t.Setenv("https_proxy", "http://old.test")
+	t.Setenv("NO_PROXY", "upper.test")
+	t.Setenv("no_proxy", "lower.test")
+	if err := (Settings{}).Export(t.TempDir()); err != nil {
+		t.Fatal(err)
+	}
+
+	always := strings.Join(alwaysDirect, ",")
+	want := []string{
+		"https_proxy=http://old.test", "NO_PROXY=" + always + ",upper.test", "no_proxy=" + always + ",lower.test",
+		bundleVariable + "=system.pem",
+	}
+	if got := Environment(); !slices.Equal(got, want) {
+		t.Errorf("the environment is %q, want %q", got, want)
+	}
+}
+
 func TestAdviceWithoutANode(t *testing.T) {
 	hasSettings.Store(false)
 	const message = `Get "https://backups.example": x509: certificate signed by unknown authority`
