@@ -28,7 +28,7 @@ import (
 const (
 	// socketMode lets the owner and the group of the socket connect. Every user who can connect is an administrator.
 	socketMode = 0o660
-	// socketFolderMode lets the socket's group reach it, and nobody else replace it.
+	// socketFolderMode lets the socket's group reach it. Only the daemon's user can replace it.
 	socketFolderMode = 0o755
 	// maxSocketPath is the length in bytes that fits into the address of a Unix socket on every system.
 	maxSocketPath = 103
