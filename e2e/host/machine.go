@@ -102,6 +102,7 @@ func (m *Machine) Boot(ctx context.Context, withData bool) error {
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = m.dir, console, console
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // at its end, the kernel signals its whole process group
+	offset := len(m.Console())
 	if err := cmd.Start(); err != nil {
 		return err
 	}
@@ -111,6 +112,7 @@ func (m *Machine) Boot(ctx context.Context, withData bool) error {
 		_ = cmd.Wait() // a power cut is no error
 		close(off)
 	}()
+	go m.keepTimerAlive(cmd.Process, offset, off)
 	return m.connect(ctx)
 }
 
