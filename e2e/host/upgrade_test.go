@@ -7,20 +7,21 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/e2e/host"
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// lastRelease is the newest release whose machines must be upgraded before `instar cluster configure` works.
-const lastRelease = "717ae884"
+// unconfigured is the newest release whose machines must be upgraded before `instar cluster configure` works.
+const unconfigured = "717ae884"
 
-// TestUpgradeOfACluster upgrades three machines from the last release while clients call all of them: with a package
+// TestUpgradeOfACluster upgrades three machines from an early release while clients call all of them: with a package
 // whose instard does not start, with one whose proxy does not, and with this version. No request fails.
 func TestUpgradeOfACluster(t *testing.T) {
 	soak.Only(t, soak.Host)
 	t.Parallel()
 	servers := newServers(t, host.Debian13, 3)
-	released, err := host.ReleasedPackage(t.Context(), servers[0].repository, lastRelease)
+	released, err := host.ReleasedPackage(t.Context(), servers[0].repository, unconfigured)
 	failOn(t, err)
 	bootBare(servers...)
 	l, first := newLaptop(servers), servers[1]
@@ -73,6 +74,56 @@ func TestUpgradeOfACluster(t *testing.T) {
 	first.expectNoFailures(records)
 }
 
+// TestUpgradeFromTheLastRelease upgrades three machines, and then replaces their instances, while clients call all of
+// them. No request fails.
+func TestUpgradeFromTheLastRelease(t *testing.T) {
+	soak.Only(t, soak.Host)
+	t.Parallel()
+	servers := newServers(t, host.Debian13, 3)
+	first := servers[0]
+	last, err := os.ReadFile("../testdata/released/last")
+	failOn(t, err)
+	released, err := host.ReleasedPackage(t.Context(), first.repository, strings.TrimSpace(string(last)))
+	failOn(t, err)
+	bootBare(servers...)
+	l := newLaptop(servers)
+	l.run("instar cluster up -yes -package " + released + " ops@n1 n2 n3")
+
+	failOn(t, first.Copy(first.patiently(), first.clerk, "/opt/clerk/clerk"))
+	failOn(t, first.Copy(first.patiently(), "testdata/spread.hcl", "/root/spread.hcl"))
+	first.run(`instar apply -yes spread.hcl`)
+	counts := map[string]int{"web": 3}
+	instances, records := first.awaitServing(counts), len(first.records())
+	var loads []*writers
+	for _, s := range servers {
+		loads = append(loads, s.startWritersAt("/health"))
+	}
+
+	l.run("instar cluster upgrade -yes instar.deb", "version "+version+" runs on n1, n2 and n3")
+	first.await("the newest level of the stored formats", func() error {
+		status, err := first.api.ClusterStatus(first.patiently())
+		if err == nil && status.Level != core.Level {
+			return fmt.Errorf("the level is %d, want %d", status.Level, core.Level)
+		}
+		return err
+	})
+	if now := first.awaitServing(counts); !slices.Equal(now, instances) {
+		t.Errorf("instances were replaced: %v before, %v now", instances, now)
+	}
+
+	first.run(`sed -i 's/^  count = 3$/&\n  env = { RELEASE = "2" }/' spread.hcl; instar apply -yes spread.hcl`)
+	for _, id := range first.awaitServing(counts) {
+		if slices.Contains(instances, id) {
+			t.Errorf("the rollout has not replaced %s", id)
+		}
+	}
+	for _, load := range loads {
+		load.expectNoFailure()
+		t.Logf("%s has answered %d requests", load.s.Name(), load.count())
+	}
+	first.expectNoFailures(records)
+}
+
 // breakPackage builds PROGRAM.deb, a package in which this program fails.
 func (l *laptop) breakPackage(program, version string) {
 	l.write("broken", "#!/bin/sh\necho this build is broken >&2\nexit 78\n")
@@ -81,10 +132,10 @@ func (l *laptop) breakPackage(program, version string) {
 		program, version))
 }
 
-// expectOneChanged returns the only machine that does not have the package of the last release.
+// expectOneChanged returns the only machine that does not have the package of the early release.
 func expectOneChanged(servers []*server) *server {
 	changed := slices.DeleteFunc(slices.Clone(servers), func(s *server) bool {
-		return strings.Contains(s.run(`dpkg-query -W instar`), lastRelease)
+		return strings.Contains(s.run(`dpkg-query -W instar`), unconfigured)
 	})
 	if len(changed) != 1 {
 		servers[0].t.Fatalf("%d machines have the broken package, want 1", len(changed))
