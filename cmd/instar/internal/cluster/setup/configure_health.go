@@ -85,10 +85,22 @@ func (r *configurer) awaitSteady(ctx context.Context, n *nodeChange, hold time.D
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 
+	check := func(ctx context.Context) (string, error) { return r.checkNode(ctx, n) }
+	return holdSteady(ctx, hold, check, func(text string) {
+		progress.Store(table.Clean(r.mask.Scrub(text, slices.Concat(n.Current, n.wanted))))
+	})
+}
+
+// holdSteady repeats a check until it has returned the same processes for a time. The context must have a deadline.
+func holdSteady(
+	ctx context.Context, hold time.Duration, check func(context.Context) (string, error), report func(string),
+) error {
+	deadline, _ := ctx.Deadline()
 	failure := fmt.Errorf("it has not worked for %s within the -timeout", hold)
 	steady, since := "", time.Now()
 	for {
-		processes, err := r.checkNode(ctx, n)
+		began := time.Now()
+		processes, err := check(ctx)
 		if err == nil && steady != "" && processes != steady {
 			err = errors.New("instard or a driver has restarted; see its journal, and instar driver list")
 		}
@@ -100,15 +112,19 @@ func (r *configurer) awaitSteady(ctx context.Context, n *nodeChange, hold time.D
 			return err
 		case err != nil:
 			steady, failure = "", err
-			progress.Store(table.Clean(r.mask.Scrub(err.Error(), slices.Concat(n.Current, n.wanted))))
+			report(err.Error())
 		default:
 			if steady == "" {
 				steady, since = processes, time.Now()
 			}
-			if time.Since(since) >= hold {
+
+			// A check is several commands over ssh, and a driver can crash after the first one has seen it healthy.
+			// So only the time from the end of the first check to the beginning of the last one counts.
+			worked := max(began.Sub(since), 0)
+			if worked >= hold {
 				return nil
 			}
-			progress.Store(fmt.Sprintf("has worked for %s of %s", time.Since(since).Round(time.Second), hold))
+			report(fmt.Sprintf("has worked for %s of %s", worked.Round(time.Second), hold))
 		}
 		_ = retry.Pause(ctx, 2*time.Second) // the next round sees its end
 	}

@@ -31,6 +31,7 @@ func (s *session) awaitServices(ctx context.Context, m *machine, served follow.S
 	since, needed := time.Now(), min(steadyFor, s.c.Duration("timeout")/2)
 	last := fmt.Errorf("they have not served for %s yet", needed)
 	return s.await(ctx, "the services after the upgrade of "+m.name, func(ctx context.Context) error {
+		asked := time.Now() // a slow answer says nothing about the time that it took
 		services, err := s.listServices(ctx, m)
 		if err != nil {
 			return err
@@ -39,7 +40,7 @@ func (s *session) awaitServices(ctx context.Context, m *machine, served follow.S
 		if err := served.Check(services); err != nil {
 			since, last = time.Now(), fmt.Errorf("%w; `instar status` shows why", err)
 		}
-		if time.Since(since) < needed {
+		if asked.Sub(since) < needed {
 			return last
 		}
 		return nil
