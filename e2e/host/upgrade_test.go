@@ -91,7 +91,8 @@ func TestUpgradeFromTheLastRelease(t *testing.T) {
 
 	failOn(t, first.Copy(first.patiently(), first.clerk, "/opt/clerk/clerk"))
 	failOn(t, first.Copy(first.patiently(), "testdata/spread.hcl", "/root/spread.hcl"))
-	first.run(`instar apply -yes spread.hcl`)
+	first.run(`sed -i 's/{ bake = "0s" }/{\n bake = "0s"\n keep_previous = "0s"\n }/' spread.hcl
+		instar apply -yes spread.hcl`)
 	counts := map[string]int{"web": 3}
 	instances, records := first.awaitServing(counts), len(first.records())
 	var loads []*writers
