@@ -131,7 +131,19 @@ func holdSteady(
 }
 
 // processesScript prints something that changes with the process of one of the targets $2… in the data directory $1.
-const processesScript = `dir=$1/drivers/targets; shift; for t; do cksum "$dir/$t/process.json" || true; done`
+// The file of a process is deleted when it ends.
+const processesScript = `dir=$1/drivers/targets; shift; for t; do cksum "$dir/$t/process.json" || echo "ended $t"; done`
+
+// checkProcesses returns an error if the output of processesScript lacks a process. Otherwise a driver that keeps
+// crashing would look the same each time that it is down.
+func checkProcesses(output string) error {
+	for line := range strings.Lines(output) {
+		if target, ok := strings.CutPrefix(strings.TrimSpace(line), "ended "); ok {
+			return fmt.Errorf("the driver of %s has ended; see instar driver list", target)
+		}
+	}
+	return nil
+}
 
 // checkNode returns why a node does not work with its wanted settings, or else a text that identifies its processes. A
 // driver that crashes now and then looks healthy in between.
@@ -175,7 +187,7 @@ func (r *configurer) checkNode(ctx context.Context, n *nodeChange) (processes st
 		}
 	}
 	processes, err = r.shell.Run(ctx, n.destination, script)
-	return node.Started.String() + processes, err
+	return node.Started.String() + processes, cmp.Or(err, checkProcesses(processes))
 }
 
 func targetID(t core.Target) string { return path.Join(string(t.Kind), t.Driver, t.Name) }

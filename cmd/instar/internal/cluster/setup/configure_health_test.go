@@ -4,6 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -27,7 +31,7 @@ func TestAChangeIsKeptOnlyAfterItHasWorkedForTheHold(t *testing.T) {
 				defer cancel()
 				start := time.Now()
 
-				// Like checkNode, it reads the health first. The file of a process outlives the process.
+				// Like checkNode, it reads the health first.
 				check := func(context.Context) (string, error) {
 					isDown := time.Since(start) >= c.crashesAt
 					<-time.After(c.checkTakes)
@@ -41,5 +45,32 @@ func TestAChangeIsKeptOnlyAfterItHasWorkedForTheHold(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestADriverWithoutAProcessIsNotSteady(t *testing.T) {
+	data := t.TempDir()
+	running := filepath.Join(data, "drivers", "targets", "traffic_proxy_local")
+	if err := os.MkdirAll(running, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(running, "process.json"), []byte("{}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	check := func(targets ...string) error {
+		args := append([]string{"-ec", processesScript, "sh", data}, targets...)
+		output, err := exec.CommandContext(t.Context(), "sh", args...).Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return checkProcesses(string(output))
+	}
+
+	if err := check("traffic_proxy_local"); err != nil {
+		t.Errorf("with its process: %v", err)
+	}
+	err := check("compute_acme_local", "traffic_proxy_local")
+	if err == nil || !strings.Contains(err.Error(), "compute_acme_local has ended") {
+		t.Errorf("without a process, the error is %v", err)
 	}
 }
