@@ -131,8 +131,10 @@ func holdSteady(
 }
 
 // processesScript prints something that changes with the process of one of the targets $2… in the data directory $1.
-// The file of a process is deleted when it ends.
-const processesScript = `dir=$1/drivers/targets; shift; for t; do cksum "$dir/$t/process.json" || echo "ended $t"; done`
+// The file of a process is deleted when it ends, and its folder stays. Without that folder, the script cannot tell: a
+// flag of instard can name another data directory than its configuration.
+const processesScript = `dir=$1/drivers/targets; shift
+for t; do cksum "$dir/$t/process.json" || [ ! -d "$dir/$t" ] || echo "ended $t"; done`
 
 // checkProcesses returns an error if the output of processesScript lacks a process. Otherwise a driver that keeps
 // crashing would look the same each time that it is down.

@@ -51,7 +51,8 @@ func TestAChangeIsKeptOnlyAfterItHasWorkedForTheHold(t *testing.T) {
 func TestADriverWithoutAProcessIsNotSteady(t *testing.T) {
 	data := t.TempDir()
 	running := filepath.Join(data, "drivers", "targets", "traffic_proxy_local")
-	if err := os.MkdirAll(running, 0o700); err != nil {
+	ended := filepath.Join(data, "drivers", "targets", "compute_acme_local")
+	if err := errors.Join(os.MkdirAll(running, 0o700), os.MkdirAll(ended, 0o700)); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(filepath.Join(running, "process.json"), []byte("{}"), 0o600); err != nil {
@@ -68,6 +69,9 @@ func TestADriverWithoutAProcessIsNotSteady(t *testing.T) {
 
 	if err := check("traffic_proxy_local"); err != nil {
 		t.Errorf("with its process: %v", err)
+	}
+	if err := check("compute_elsewhere_local"); err != nil {
+		t.Errorf("in another data directory: %v", err)
 	}
 	err := check("compute_acme_local", "traffic_proxy_local")
 	if err == nil || !strings.Contains(err.Error(), "compute_acme_local has ended") {
