@@ -95,8 +95,9 @@ func (m *Machine) Boot(ctx context.Context, withData bool) error {
 		return err
 	}
 	defer func() { _ = console.Close() }() // the kernel has its own copy
-	// The kernel needs the C library of its own suite. `ip netns exec` gives the mount a namespace.
-	const start = `mount --bind "$0/ld-linux-x86-64.so.2" /lib64/ld-linux-x86-64.so.2 && LD_LIBRARY_PATH=$0 exec "$@"`
+	// The kernel needs the C library of its own suite, and kernel/xstate.c. `ip netns exec` gives the mount a namespace.
+	const start = `mount --bind "$0/ld-linux-x86-64.so.2" /lib64/ld-linux-x86-64.so.2 &&
+		LD_LIBRARY_PATH=$0 LD_PRELOAD=$0/xstate.so exec "$@"`
 	wrapper := []string{"taskset", "-c", strconv.Itoa(m.processor), "sh", "-c", start, m.image.file("lib")}
 	args := m.lab.Wrap(m.number, append(wrapper, m.kernel(withData)...))
 	cmd := exec.Command(args[0], args[1:]...)
