@@ -36,21 +36,27 @@ func plus(a, b core.ComparedAnswers) core.ComparedAnswers {
 // under more load. All steps count together, too, because a service with few clients has too few answers in each.
 func (s *Sum) Judge() (core.EvidenceConcern, core.ComparedAnswers) {
 	step, total := s.withReference(s.InStep), s.withReference(s.Total)
+	inStep, inTotal := judgeFailing(step), judgeFailing(total)
 
-	for _, period := range []core.ComparedAnswers{step, total} {
-		switch {
-		case period.New.Requests < Enough || !isHalfFailed(period.New):
-		case isOldFailing(period):
-			return core.ConcernBothFail, period
-		default:
-			return core.ConcernBroken, period
-		}
-	}
-
-	if hasRisen(total) {
+	switch {
+	// If both show the same, the totals are quoted, because the result of the rollout has them, too.
+	case inStep != "" && inStep != inTotal:
+		return inStep, step
+	case inTotal == "" && hasRisen(total):
 		return core.ConcernMoreErrors, total
 	}
-	return "", total
+	return inTotal, total
+}
+
+// judgeFailing returns a concern if the new revision has failed at least half of enough requests in a period.
+func judgeFailing(period core.ComparedAnswers) core.EvidenceConcern {
+	switch {
+	case period.New.Requests < Enough || !isHalfFailed(period.New):
+		return ""
+	case isOldFailing(period):
+		return core.ConcernBothFail
+	}
+	return core.ConcernBroken
 }
 
 // withReference chooses the answers of the old revision to compare with. Those of the same period are best, because an

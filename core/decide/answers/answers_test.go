@@ -46,3 +46,19 @@ func TestJudge(t *testing.T) {
 		}
 	}
 }
+
+// The result of a rollout prints the totals, so a verdict with other numbers would seem to contradict it.
+func TestJudgeQuotesTheStepOnlyIfTheTotalShowsLess(t *testing.T) {
+	type both = core.ComparedAnswers
+	for name, c := range map[string]struct{ total, inStep, want core.Answers }{
+		"broken since the switch": {total: failed(30, 30), inStep: failed(21, 21), want: failed(30, 30)},
+		"breaks in a later step":  {total: failed(30, 9000), inStep: failed(30, 40), want: failed(30, 40)},
+	} {
+		for _, old := range []core.Answers{failed(0, 30), failed(30, 30)} {
+			sum := answers.Sum{Total: both{New: c.total}, InStep: both{New: c.inStep}, LatestOld: old}
+			if _, compared := sum.Judge(); compared.New != c.want {
+				t.Errorf("%s, after %+v: it quotes %+v, want %+v", name, old, compared.New, c.want)
+			}
+		}
+	}
+}

@@ -34,7 +34,7 @@ func (p *planner) judgeAnswers(r *core.Rollout) (*core.Evidence, *core.Failure) 
 		return evidence, nil
 	}
 
-	facts := describeErrors(r, compared)
+	facts := describeErrors(r, compared, sum.Total.New)
 	switch {
 	case r.From == 0 || r.Kind == core.RolloutRollback || concern == core.ConcernBothFail:
 		evidence.Warning = facts
@@ -135,8 +135,14 @@ func (v *View) sumAnswers(r *core.Rollout) (sum answers.Sum) {
 	return sum
 }
 
-func describeErrors(r *core.Rollout, c core.ComparedAnswers) string {
-	text := fmt.Sprintf("revision %d failed %d of %d requests", r.To, c.New.Errors, c.New.Requests)
+// describeErrors quotes the compared answers. They are fewer than the total if only the current step shows the fault.
+func describeErrors(r *core.Rollout, c core.ComparedAnswers, total core.Answers) string {
+	of := "of"
+	if c.New.Requests < total.Requests {
+		of = "of its last"
+	}
+
+	text := fmt.Sprintf("revision %d failed %d %s %d requests", r.To, c.New.Errors, of, c.New.Requests)
 	if r.From == 0 || c.Old.Requests == 0 {
 		return text
 	}

@@ -91,6 +91,24 @@ func TestBrokenReleaseThatMustStayWarnsOnce(t *testing.T) {
 	}
 }
 
+func TestWarningSaysIfItCountsOnlyTheLastRequests(t *testing.T) {
+	for want, earlier := range map[string]core.Answers{
+		"failed 29 of 29 requests":          {Requests: 9, Errors: 9},
+		"failed 20 of its last 20 requests": {Requests: 900},
+	} {
+		w := releaseUntil(t, specOf("web"), core.RolloutBaking)
+		v, _ := withAnswers(w, core.Answers{})
+		v.Service.IgnoreErrors = true
+		report := &v.Routes[0].Statuses[0].Answers
+		report.Step, report.InStep.New = v.Rollout.CurrentIndex(), core.Answers{Requests: 20, Errors: 20}
+		report.Total.New = earlier.Plus(report.InStep.New)
+
+		if got := rollout.Plan(v, w.now).Rollout.Evidence.Warning; !strings.Contains(got, want) {
+			t.Errorf("the warning is %q, want %q", got, want)
+		}
+	}
+}
+
 func TestEvidenceIsKeptOnlyIfAnswersAreCounted(t *testing.T) {
 	w := releaseUntil(t, specOf("web"), core.RolloutBaking)
 	v, all := withAnswers(w, core.Answers{Requests: 300, Errors: 1})
