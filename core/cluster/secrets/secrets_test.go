@@ -162,6 +162,32 @@ func TestKeysAreDestroyed(t *testing.T) {
 	}
 }
 
+func TestKeyOfAnUnknownValueMustBeOldByLogAndClock(t *testing.T) {
+	const long = 2 * strayFor
+	for name, c := range map[string]struct {
+		ageByLog, ageByClock time.Duration
+		isGone               bool
+	}{
+		"a start after months, before the last records are applied": {ageByClock: long},
+		"the log is ahead after a wrong clock":                      {ageByLog: long},
+		"the value has never come":                                  {long, long, true},
+	} {
+		st, now := newState(t), time.Now().Add(-c.ageByLog)
+		k := secretService(t, st)
+		value(t, k, "hunter2")
+		k.cfg.Now = func() time.Time { return now }
+		unknown := &core.SecretValue{Secret: "db", ID: "B"}
+		if err := k.Seal(t.Context(), unknown, []byte("x")); err != nil {
+			t.Fatal(err)
+		}
+
+		now = now.Add(c.ageByClock)
+		if _, err := k.sync(t.Context(), st.View()); err != nil || k.Lost(unknown) != c.isGone {
+			t.Errorf("%s: the key is destroyed: %t, want %t; %v", name, k.Lost(unknown), c.isGone, err)
+		}
+	}
+}
+
 // Only the owner of the recovery key can read the keys in a snapshot. They decrypt the secrets of the restored state.
 func TestRecoveryKeyBringsSecretsBack(t *testing.T) {
 	st := newState(t)

@@ -238,7 +238,7 @@ func (k *Service) sync(ctx context.Context, view *state.View) (complete bool, er
 	if !k.keeps() {
 		return true, nil
 	}
-	isPostponed, err := k.destroy(view)
+	isPostponed, err := k.destroy(ctx, view)
 	if err != nil {
 		return false, err
 	}
@@ -253,15 +253,16 @@ func (k *Service) sync(ctx context.Context, view *state.View) (complete bool, er
 }
 
 // destroy destroys the keys of destroyed values, and replaced keys, unless there is a hold.
-func (k *Service) destroy(r state.Reader) (isPostponed bool, err error) {
+func (k *Service) destroy(ctx context.Context, view *state.View) (isPostponed bool, err error) {
 	keys := k.ring.All()
 	if len(keys) == 0 {
 		return false, nil
 	}
 	values := map[string]core.SecretValue{}
-	for _, v := range state.SecretValues.All(r) {
+	for _, v := range state.SecretValues.All(view) {
 		values[v.ID] = v
 	}
+	reached := k.timeOf(ctx, view)
 	err = k.ring.Destroy(func(key Key) bool {
 		if k.holds.isActive(k.cfg.Now()) { // asked with the ring's lock, so a key that a holder has seen stays
 			isPostponed = true
@@ -269,11 +270,27 @@ func (k *Service) destroy(r state.Reader) (isPostponed bool, err error) {
 		}
 		v, known := values[key.Value]
 		if !known {
-			return k.cfg.Now().Sub(key.Since) > strayFor
+			// The times of the log never go back, so they stay ahead after a wrong clock.
+			return min(reached.Sub(key.Since), k.cfg.Now().Sub(key.Since)) > strayFor
 		}
 		return !v.Destroyed.IsZero() || key.Turn < v.Turn
 	})
 	return isPostponed, err
+}
+
+// timeOf returns the time of a view's newest record; the zero time if it has none that can be read. The clock alone
+// cannot show that a value will never come: a node that was off for months starts without its last records applied.
+func (k *Service) timeOf(ctx context.Context, view *state.View) time.Time {
+	if view.Seq() == 0 {
+		return time.Time{}
+	}
+
+	newest, err := k.cfg.State.Record(ctx, view.Seq())
+	if err != nil {
+		k.log.Debug("the keys of unknown values stay", "error", err)
+		return time.Time{}
+	}
+	return newest.Txn.Meta.Time
 }
 
 // Lost reports whether this node does not have the key of a value. If that lasts, no voter has it.
