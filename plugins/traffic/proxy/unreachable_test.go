@@ -89,6 +89,32 @@ func TestMachinesThatAreOff(t *testing.T) {
 	})
 }
 
+// A client with a short timeout must not hide that a machine is off.
+func TestClientLeavesDuringADial(t *testing.T) {
+	t.Parallel()
+	both(t, func(t *testing.T, r *rig, c *http.Client) {
+		t.Parallel()
+		r.apply(pool(1, deaf(t)))
+		ctx, leave := context.WithCancel(t.Context())
+		left := make(chan struct{})
+		go func() {
+			defer close(left)
+			req, _ := http.NewRequestWithContext(ctx, http.MethodGet, r.url("/"), nil)
+			if resp, err := c.Do(req); err == nil {
+				_ = resp.Body.Close()
+			}
+		}()
+		waittest.Until(t, "the dial", func() bool { e := r.endpoint(); return e.InFlight+int(e.Requests) > 0 })
+		leave()
+		<-left
+
+		waittest.Until(t, "the request is counted", func() bool { return r.observe().Unserved+r.endpoint().Errors > 0 })
+		if e, unserved := r.endpoint(), r.observe().Unserved; e.State != sdk.EndpointDown || e.Errors != 1 || unserved != 0 {
+			t.Errorf("observed %+v and %d unserved requests: want it down, with the one error", e, unserved)
+		}
+	})
+}
+
 // vanishEnv is set in the process that TestMachineVanishes starts in its own network namespace. It has the addresses of
 // the instances.
 const vanishEnv = "INSTAR_TEST_VANISH"

@@ -2,7 +2,6 @@ package front
 
 import (
 	"bytes"
-	"context"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -267,7 +266,7 @@ func (c *conn) pass(rules *Rules, r *route.Route, ask route.ClaimOptions) bool {
 	whole := !c.req.Chunked && int64(c.in.Buffered()) >= c.req.Length
 	c.x.safe = c.req.Length == 0 && isSafe(c.req.Method)
 	for repeats := 0; ; repeats++ {
-		err := c.x.reach(context.Background(), r, ask, !whole)
+		err := c.x.reach(r, ask, !whole)
 		if c.unwatch() { // the client has disconnected while the request was held
 			if err == nil {
 				c.x.finish(route.Outcome{Aborted: true, Now: time.Now()}, false)

@@ -123,15 +123,16 @@ var errAborted = errors.New("aborted")
 const lastDial = 100 * time.Millisecond
 
 // reach claims an endpoint of r that accepts a connection. If none does, it waits for one until the patience ends.
-// once: the request cannot be sent twice.
-func (x *exchange) reach(ctx context.Context, r *route.Route, ask route.ClaimOptions, once bool) error {
-	err := x.connect(ctx, r, ask, once)
+// once: the request cannot be sent twice. A client that leaves does not end a dial, because only its result shows
+// whether the endpoint is to blame.
+func (x *exchange) reach(r *route.Route, ask route.ClaimOptions, once bool) error {
+	err := x.connect(context.Background(), r, ask, once)
 	if err == nil {
 		return nil
 	}
 
 	if x.patience > 0 && errors.Is(err, route.ErrUnreachable) {
-		err = x.connectPatiently(ctx, r, ask, once)
+		err = x.connectPatiently(r, ask, once)
 	}
 
 	// A client that leaves while no endpoint accepts a connection has seen a failure, too.
@@ -142,12 +143,12 @@ func (x *exchange) reach(ctx context.Context, r *route.Route, ask route.ClaimOpt
 }
 
 // connectPatiently repeats connect until the patience ends.
-func (x *exchange) connectPatiently(ctx context.Context, r *route.Route, ask route.ClaimOptions, once bool) error {
+func (x *exchange) connectPatiently(r *route.Route, ask route.ClaimOptions, once bool) error {
 	err := route.ErrUnreachable
 	if x.until.IsZero() {
 		x.until = time.Now().Add(x.patience)
 	}
-	ctx, cancel := context.WithDeadline(ctx, x.until.Add(lastDial))
+	ctx, cancel := context.WithDeadline(context.Background(), x.until.Add(lastDial))
 	defer cancel()
 	for errors.Is(err, route.ErrUnreachable) {
 		if err = r.AwaitEndpoint(&x.flight, ask, x.until); err != nil {

@@ -235,7 +235,7 @@ func (s *stream) serve(settings *Settings) {
 		s.x.askCookies(&ask, &s.req, options)
 		empty := s.req.Length == 0
 		s.x.safe = empty && isSafe(s.req.Method)
-		if err := s.x.reach(s.r.Context(), r, ask, !empty); err != nil {
+		if err := s.x.reach(r, ask, !empty); err != nil {
 			if errors.Is(err, route.ErrGone) && repeats < maxRepeats {
 				continue
 			}

@@ -1,7 +1,6 @@
 package front
 
 import (
-	"context"
 	"errors"
 	"io"
 	"net"
@@ -68,7 +67,7 @@ func (l *Listener) serveTCP(c *client, conn net.Conn, r *route.Route) {
 	if x.runFilter(r, r.Options().Filter, &from, &http1.Request{}) != nil {
 		return
 	}
-	if err := x.reach(context.Background(), r, route.ClaimOptions{Now: now}, true); err != nil {
+	if err := x.reach(r, route.ClaimOptions{Now: now}, true); err != nil {
 		l.server.logger.Debug("a TCP connection found no endpoint", "route", r.ID, "error", err)
 		return
 	}

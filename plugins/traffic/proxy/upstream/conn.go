@@ -99,7 +99,7 @@ func LocalFailure(err error) bool {
 			return true
 		}
 	}
-	return errors.Is(err, context.Canceled)
+	return false
 }
 
 // Write sends p and counts the bytes that the kernel has accepted.
