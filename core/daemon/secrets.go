@@ -8,7 +8,9 @@ import (
 
 // startSecrets starts to keep the keys of secrets, and to give members the values for their instances.
 func (d *Daemon) startSecrets(context.Context) (err error) {
-	config := secrets.Config{Node: d.cfg.Node, DataDir: d.cfg.DataDir, State: d.state, Now: d.clock.Now, Logger: d.log}
+	config := secrets.Config{
+		Node: d.cfg.Node, DataDir: d.cfg.DataDir, State: d.state, Current: d.current, Now: d.clock.Now, Logger: d.log,
+	}
 	if d.member != nil {
 		config.Mesh, config.Members = d.mesh, voters{d}
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -24,6 +25,7 @@ func secretService(t *testing.T, st *state.State) *Service {
 	t.Helper()
 	k, err := New(Config{
 		Node: "n1", DataDir: t.TempDir(), State: st, Now: time.Now, Logger: hclog.NewNullLogger(),
+		Current: func(context.Context) error { return nil },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -145,7 +147,7 @@ func TestKeysAreDestroyed(t *testing.T) {
 		v.Destroyed, v.Sealed = time.Now(), nil
 		state.SecretValues.Put(tx, "db/1", v)
 	})
-	if complete, err := k.sync(t.Context(), k.cfg.State.View()); err != nil || !complete {
+	if complete, err := k.sync(t.Context(), k.cfg.State.View); err != nil || !complete {
 		t.Fatalf("%t, %v", complete, err)
 	}
 	for _, path := range []string{k.ring.path, old} {
@@ -182,9 +184,38 @@ func TestKeyOfAnUnknownValueMustBeOldByLogAndClock(t *testing.T) {
 		}
 
 		now = now.Add(c.ageByClock)
-		if _, err := k.sync(t.Context(), st.View()); err != nil || k.Lost(unknown) != c.isGone {
+		if _, err := k.sync(t.Context(), st.View); err != nil || k.Lost(unknown) != c.isGone {
 			t.Errorf("%s: the key is destroyed: %t, want %t; %v", name, k.Lost(unknown), c.isGone, err)
 		}
+	}
+}
+
+// The key is old by log and clock: the log is ahead after a wrong clock, and the voters were off for months.
+func TestOldKeyWaitsForTheLastRecords(t *testing.T) {
+	st := newState(t)
+	k := secretService(t, st)
+	value(t, k, "hunter2")
+	k.cfg.Now = func() time.Time { return time.Now().Add(-2 * strayFor) }
+	late, stray := &core.SecretValue{Format: 1, Secret: "db", Number: 2, ID: "B"}, &core.SecretValue{Secret: "db", ID: "C"}
+	if err := errors.Join(k.Seal(t.Context(), late, []byte("x")), k.Seal(t.Context(), stray, []byte("y"))); err != nil {
+		t.Fatal(err)
+	}
+	k.cfg.Now = time.Now
+
+	k.cfg.Current = func(context.Context) error { return errors.New("no leader") }
+	if complete, err := k.sync(t.Context(), st.View); err != nil || complete || k.Lost(late) || k.Lost(stray) {
+		t.Fatalf("without a leader: complete %t, %v; %d of 3 keys stay", complete, err, len(k.ring.All()))
+	}
+
+	k.cfg.Current = func(context.Context) error {
+		put(t, st, func(tx *state.Tx) { state.SecretValues.Put(tx, "db/2", *late) })
+		return nil
+	}
+	if complete, err := k.sync(t.Context(), st.View); err != nil || !complete || !k.Lost(stray) {
+		t.Errorf("with a leader: complete %t, %v; the stray key is destroyed: %t", complete, err, k.Lost(stray))
+	}
+	if data, err := k.Open(t.Context(), late); err != nil || string(data) != "x" {
+		t.Errorf("the value of the last record: %q, %v", data, err)
 	}
 }
 
@@ -292,7 +323,7 @@ func TestHeldKeysOutlastARotation(t *testing.T) {
 	check := func(after time.Duration, isGone bool) {
 		t.Helper()
 		now = now.Add(after)
-		complete, err := k.sync(t.Context(), k.cfg.State.View())
+		complete, err := k.sync(t.Context(), k.cfg.State.View)
 		if err != nil || complete != isGone || k.Lost(&old) != isGone {
 			t.Errorf("after %s: complete %v, lost %v, want %v; %v", after, complete, k.Lost(&old), isGone, err)
 		}

@@ -20,9 +20,6 @@ const (
 	// firstRetry is the first pause before missing keys are requested again; it grows up to lastRetry.
 	firstRetry = time.Second
 	lastRetry  = time.Minute
-	// strayFor is the time for which a key is kept whose value is not in the state. The value may be from a later time of
-	// a restored cluster, which can be restored again, or from a change that was not committed.
-	strayFor = 30 * 24 * time.Hour
 )
 
 // Members provides the members of the cluster.
@@ -42,6 +39,8 @@ type Config struct {
 	Members Members    // nil: as well
 	Now     func() time.Time
 	Logger  hclog.Logger
+
+	Current func(context.Context) error // waits until State has everything that was committed before the call
 }
 
 // Service stores the keys of a voter. On other nodes it requests values from the voters.
@@ -217,7 +216,7 @@ func (k *Service) run(ctx context.Context, view func() *state.View) error {
 	defer watch.Stop()
 	pause := retry.Backoff{First: firstRetry, Most: lastRetry}
 	for {
-		complete, err := k.sync(ctx, view())
+		complete, err := k.sync(ctx, view)
 		if err != nil {
 			k.log.Warn("the keys of secrets are not complete here", "error", err)
 		}
@@ -234,7 +233,7 @@ func (k *Service) run(ctx context.Context, view func() *state.View) error {
 }
 
 // sync does one round of Run. complete reports that nothing remains to do until the state changes.
-func (k *Service) sync(ctx context.Context, view *state.View) (complete bool, err error) {
+func (k *Service) sync(ctx context.Context, view func() *state.View) (complete bool, err error) {
 	if !k.keeps() {
 		return true, nil
 	}
@@ -242,7 +241,7 @@ func (k *Service) sync(ctx context.Context, view *state.View) (complete bool, er
 	if err != nil {
 		return false, err
 	}
-	ids := needed(view)
+	ids := needed(view())
 	if len(k.lacks(ids)) == 0 {
 		return !isPostponed, nil
 	}
@@ -250,47 +249,6 @@ func (k *Service) sync(ctx context.Context, view *state.View) (complete bool, er
 		return false, err
 	}
 	return len(k.lacks(ids)) == 0 && !isPostponed, nil
-}
-
-// destroy destroys the keys of destroyed values, and replaced keys, unless there is a hold.
-func (k *Service) destroy(ctx context.Context, view *state.View) (isPostponed bool, err error) {
-	keys := k.ring.All()
-	if len(keys) == 0 {
-		return false, nil
-	}
-	values := map[string]core.SecretValue{}
-	for _, v := range state.SecretValues.All(view) {
-		values[v.ID] = v
-	}
-	reached := k.timeOf(ctx, view)
-	err = k.ring.Destroy(func(key Key) bool {
-		if k.holds.isActive(k.cfg.Now()) { // asked with the ring's lock, so a key that a holder has seen stays
-			isPostponed = true
-			return false
-		}
-		v, known := values[key.Value]
-		if !known {
-			// The times of the log never go back, so they stay ahead after a wrong clock.
-			return min(reached.Sub(key.Since), k.cfg.Now().Sub(key.Since)) > strayFor
-		}
-		return !v.Destroyed.IsZero() || key.Turn < v.Turn
-	})
-	return isPostponed, err
-}
-
-// timeOf returns the time of a view's newest record; the zero time if it has none that can be read. The clock alone
-// cannot show that a value will never come: a node that was off for months starts without its last records applied.
-func (k *Service) timeOf(ctx context.Context, view *state.View) time.Time {
-	if view.Seq() == 0 {
-		return time.Time{}
-	}
-
-	newest, err := k.cfg.State.Record(ctx, view.Seq())
-	if err != nil {
-		k.log.Debug("the keys of unknown values stay", "error", err)
-		return time.Time{}
-	}
-	return newest.Txn.Meta.Time
 }
 
 // Lost reports whether this node does not have the key of a value. If that lasts, no voter has it.
