@@ -25,8 +25,8 @@ func (k *Service) destroy(ctx context.Context, view func() *state.View) (isPostp
 	}
 
 	values := valuesByID(view())
-	if ctx.Err() != nil { // after a restore, view returns the state from before it
-		return true, nil
+	if err := ctx.Err(); err != nil { // after a restore, view returns the state from before it
+		return false, err
 	}
 	err = k.ring.Destroy(func(key Key) bool {
 		if k.holds.isActive(k.cfg.Now()) { // asked with the ring's lock, so a key that a holder has seen stays

@@ -217,7 +217,7 @@ func (k *Service) run(ctx context.Context, view func() *state.View) error {
 	pause := retry.Backoff{First: firstRetry, Most: lastRetry}
 	for {
 		complete, err := k.sync(ctx, view)
-		if err != nil {
+		if err != nil && ctx.Err() == nil {
 			k.log.Warn("the keys of secrets are not complete here", "error", err)
 		}
 		again := time.Duration(1<<63 - 1)
