@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/audit"
 	"github.com/instarhq/instar/raftstore/fsm"
@@ -60,7 +62,17 @@ func writeHistory(t *testing.T, s *Store, further int) {
 	failOn(t, s.machine.Flush())
 }
 
-// rot flips a bit wherever the state file has a text.
+// rotOpen is rot for a store that runs. Free pages have the text, too, and a snapshot of Raft may reuse one of them
+// before the bit is flipped. So it first takes the snapshot that is due.
+func rotOpen(t *testing.T, s *Store, text string) {
+	t.Helper()
+	if err := s.raft.Snapshot().Error(); !errors.Is(err, raft.ErrNothingNewToSnapshot) {
+		failOn(t, err)
+	}
+	rot(t, s.config.Dir, text)
+}
+
+// rot flips a bit wherever the state file has a text. Nothing may write to the file meanwhile.
 func rot(t *testing.T, dir, text string) {
 	t.Helper()
 	path := filepath.Join(dir, stateFile)
@@ -107,7 +119,7 @@ func TestScrubRepairsFromAPeerThatReturns(t *testing.T) {
 	c.agree()
 
 	// A snapshot does not wait for the next check.
-	rot(t, c.dirs[first], "former value")
+	rotOpen(t, a.Store, "former value")
 	snapshot, info := takeSnapshot(t, a.Store)
 	if err := CheckSnapshot(t.Context(), t.TempDir(), bytes.NewReader(snapshot), false); err != nil {
 		t.Fatalf("%v; the snapshot says %+v", err, info.Damage)
@@ -129,7 +141,7 @@ func TestDamagedSnapshots(t *testing.T) {
 	s := openLikeOld(t)
 	writeHistory(t, s, 40)
 	good, _ := takeSnapshot(t, s)
-	rot(t, s.config.Dir, "former value")
+	rotOpen(t, s, "former value")
 	bad, info := takeSnapshot(t, s)
 	if !strings.Contains(info.Damage.Text, "record 2 ") || info.Damage.Severe || s.Damage() != info.Damage {
 		t.Fatalf("the snapshot says %+v, and the store %+v", info.Damage, s.Damage())
@@ -147,7 +159,7 @@ func TestDamagedSnapshots(t *testing.T) {
 		failOn(t, CheckSnapshot(t.Context(), t.TempDir(), bytes.NewReader(later), false))
 	}
 
-	rot(t, s.config.Dir, "current value")
+	rotOpen(t, s, "current value")
 	worse, _ := takeSnapshot(t, s)
 	wantCorrupt(t, restoreAccepting(t, openLikeOld(t), worse), "service/lasting")
 	wantCorrupt(t, s.AcceptDamage(t.Context()), "service/lasting")
