@@ -1,6 +1,7 @@
 package rollouts
 
 import (
+	"math"
 	"testing"
 
 	"github.com/instarhq/instar/core"
@@ -50,7 +51,11 @@ func tryCanaries(t *testing.T, c *harness.Cluster, driver string) {
 	c.Await("1,000 requests", func() bool { return requests()[1]-before[1] > 1000 })
 	after := requests()
 	old, canary := after[1]-before[1], after[2]-before[2]
-	if share := float64(canary) / float64(old+canary); share < 0.04 || share > 0.06 {
+	tolerance := 0.01
+	if driver == "haproxy" {
+		tolerance = 0.035 // it draws a pool at random, and this is five standard deviations of 1,000 draws
+	}
+	if share := float64(canary) / float64(old+canary); math.Abs(share-0.05) > tolerance {
 		t.Errorf("the canary got %d of %d requests, want 5 %%", canary, old+canary)
 	}
 	c.Must("rollout", "promote", "shop", "-full")
