@@ -114,9 +114,18 @@ func (f *floating) buy(ip string) error {
 // stays checks that a host keeps the address for the time of several moves.
 func (f *floating) stays(host int) {
 	f.Helper()
-	if f.leaves(host, 3*time.Second) {
-		f.Fatalf("the address has moved from host %d to %v", host, f.holders())
+	if !f.leaves(host, 3*time.Second) {
+		return
 	}
+
+	f.Errorf("the address has moved from host %d to %v", host, f.holders())
+	for i, n := range f.Nodes {
+		dir := filepath.Join(n.DataDir(), "drivers/targets/traffic_keepalived_addresses/state")
+		log, err := os.ReadFile(filepath.Join(dir, "keepalived.log"))
+		harness.FailOn(f.T, err)
+		f.Logf("keepalived on host %d:\n%s", i+1, log)
+	}
+	f.FailNow()
 }
 
 // says waits until a command on a host prints a text.

@@ -35,7 +35,9 @@ func TestAddressSurvivesItsMachine(t *testing.T) {
 	f.servesConsole()
 
 	harness.FailOn(t, errors.Join(f.Lab.Unplug(f.Ctx, first, true), f.Lab.Vanish(f.Ctx, first)))
-	f.run(first, "ip", "address", "flush", "to", f.ip) // as the power cut would
+	// A power cut also takes the address, and the packets that wait for ARP. Those say that the holder resigns.
+	f.run(first, "ip", "address", "flush", "to", f.ip)
+	f.run(first, "ip", "neighbour", "flush", "all")
 	second := f.servedBy(first)
 	f.servesConsole()
 	f.Await("instard has ended", func() bool { return !f.Nodes[first-1].Running() })
