@@ -91,6 +91,14 @@ func (t *target) certificateFile(files *sdk.TLS) string {
 	return filepath.Join(t.settings.Directory, layout.CertificateFile(files))
 }
 
+// loadedCertificate is what the driver knows of a certificate that HAProxy has.
+type loadedCertificate struct {
+	stamp stamp
+	// worker has got it by a command; 0: none. The admin's reload may have read the former file at that moment, so the
+	// next worker gets it again.
+	worker int
+}
+
 // renewCertificates gives HAProxy the certificates whose files have changed, without a reload, and removes those that
 // no route uses.
 func (d *Driver) renewCertificates(ctx context.Context, p plane, state layout.State) error {
@@ -102,31 +110,53 @@ func (d *Driver) renewCertificates(ctx context.Context, p plane, state layout.St
 		}
 		used[layout.CertificateFile(files)] = true
 		now, err := stampOf(files)
-		if err != nil || now == t.certificates[*files] {
+		known := t.certificates[*files]
+		isDoubtful := known.worker != 0 && known.worker != p.pid
+		if err != nil || now == known.stamp && !isDoubtful {
 			continue // a file that is gone leaves HAProxy the certificate that it has
 		}
-		if err := p.renewCertificate(ctx, files); err != nil {
+		isNew, err := p.renewCertificate(ctx, files, isDoubtful)
+		if err != nil {
 			d.logger.Warn("HAProxy keeps the certificate before", "file", files.CertificateFile, "error", err)
 			continue
 		}
-		if t.certificates == nil {
-			t.certificates = map[sdk.TLS]stamp{}
+
+		known.stamp = now
+		if isNew {
+			known.worker = p.pid
+		} else if isDoubtful {
+			known.worker = 0
 		}
-		t.certificates[*files] = now
+		if t.certificates == nil {
+			t.certificates = map[sdk.TLS]loadedCertificate{}
+		}
+		t.certificates[*files] = known
 	}
 	return t.removeUnused(layout.CertificateFiles, func(name string) bool { return used[name] })
 }
 
-// renewCertificate replaces a certificate in HAProxy's memory, and then on disk: what comes between is done again.
-func (p plane) renewCertificate(ctx context.Context, files *sdk.TLS) error {
+// renewCertificate replaces a certificate in HAProxy's memory, and then on disk: what comes between is done again. It
+// reports whether it was new on disk. If not, HAProxy gets it only if isDoubtful.
+func (p plane) renewCertificate(ctx context.Context, files *sdk.TLS, isDoubtful bool) (isNew bool, err error) {
 	data, err := bundle(files)
 	if err != nil {
-		return err
+		return false, err
 	}
 	path := p.target.certificateFile(files)
-	if has, err := os.ReadFile(path); err == nil && bytes.Equal(has, data) {
-		return nil
+	has, err := os.ReadFile(path)
+	isNew = err != nil || !bytes.Equal(has, data)
+	if !isNew && !isDoubtful {
+		return false, nil
 	}
+
+	if err := p.setCertificate(ctx, path, data); err != nil || !isNew {
+		return false, err
+	}
+	return true, durable.WriteFile(path, data, 0o600)
+}
+
+// setCertificate replaces a certificate in the memory of a worker.
+func (p plane) setCertificate(ctx context.Context, path string, data []byte) error {
 	if answer, err := p.master.Send(ctx, p.pid, "set ssl cert "+path, string(data)); err != nil ||
 		!strings.Contains(answer, "Transaction") {
 		return errors.Join(err, fmt.Errorf("HAProxy does not take it: %s", strings.TrimSpace(answer)))
@@ -138,5 +168,5 @@ func (p plane) renewCertificate(ctx context.Context, files *sdk.TLS) error {
 	if !strings.Contains(answers[0], "Success") {
 		return fmt.Errorf("HAProxy does not commit it: %s", strings.TrimSpace(answers[0]))
 	}
-	return durable.WriteFile(path, data, 0o600)
+	return nil
 }

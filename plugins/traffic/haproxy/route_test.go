@@ -2,6 +2,7 @@ package haproxy_test
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/ecdsa"
@@ -351,8 +352,21 @@ func TestCertificatesOfRoutes(t *testing.T) {
 	wantCode(t, d.Apply(t.Context(), plain), sdk.CodeConflict, "both must have TLS or none")
 
 	reloads := b.reloads()
-	writeCertificate(t, files["shop.example"], "shop.example", 3)
-	b.await("the renewed certificate", func() bool { return shown("shop.example") == "3 shop.example" })
+	placed := filepath.Join(b.Directory(),
+		layout.CertificateFile(&sdk.TLS{CertificateFile: files["shop.example"], KeyFile: files["shop.example"]}))
+	renew := func(serial int64) (former []byte) {
+		former, err := os.ReadFile(placed)
+		if err != nil {
+			t.Fatal(err)
+		}
+		writeCertificate(t, files["shop.example"], "shop.example", serial)
+		b.await("the renewed certificate", func() bool {
+			now, err := os.ReadFile(placed)
+			return err == nil && !bytes.Equal(now, former) && shown("shop.example") == fmt.Sprint(serial, " shop.example")
+		})
+		return former
+	}
+	renew(3)
 	if err := os.Remove(files["news.example"]); err != nil {
 		// as after a restart of the machine, until the file is there again
 		t.Fatal(err)
@@ -366,6 +380,16 @@ func TestCertificatesOfRoutes(t *testing.T) {
 	if shop, news := shown("shop.example"), shown("news.example"); shop != "3 shop.example" || news != "2 news.example" {
 		t.Errorf("after a reload the certificates are %s and %s", shop, news)
 	}
+
+	// The admin's reload reads the file just before the driver replaces it.
+	if err := errors.Join(os.WriteFile(placed, renew(4), 0o600), b.Reload(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	b.await("the old worker has ended", func() bool {
+		procs, err := socket.Master{Path: b.Socket()}.Processes(t.Context())
+		return err == nil && len(procs.Workers) == 1
+	})
+	b.await("the new worker has the certificate", func() bool { return shown("shop.example") == "4 shop.example" })
 
 	missing := b.route("missing", blue)
 	missing.TLS = &sdk.TLS{CertificateFile: "/nonexistent.pem", KeyFile: "/nonexistent.pem"}

@@ -121,7 +121,7 @@ type target struct {
 
 	settings layout.Settings
 	// certificates has the version of each certificate file that HAProxy has loaded.
-	certificates map[sdk.TLS]stamp
+	certificates map[sdk.TLS]loadedCertificate
 	renderer     *layout.Renderer
 	known        known
 	sizes        layout.Sizes
