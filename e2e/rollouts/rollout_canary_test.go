@@ -1,12 +1,13 @@
 package rollouts
 
 import (
-	"math"
 	"testing"
+	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/e2e/lib/harness"
 	"github.com/instarhq/instar/e2e/lib/judge"
+	"github.com/instarhq/instar/e2e/lib/load"
 	"github.com/instarhq/instar/e2e/soak"
 )
 
@@ -48,14 +49,18 @@ func tryCanaries(t *testing.T, c *harness.Cluster, driver string) {
 		return r.Phase == core.RolloutCanary && !r.Canary.Since.IsZero()
 	})
 	before := requests()
-	c.Await("1,000 requests", func() bool { return requests()[1]-before[1] > 1000 })
+	// HAProxy draws a pool at random. With this many draws, the limits are five standard deviations away.
+	crowd, err := load.Start(c.Context(), load.Config{
+		Target: c.Listen, RevisionHeader: load.ShopRevisionHeader, Timeout: time.Minute,
+		Streams: []load.Stream{{Kind: load.KeepAlive, Rate: 1000, Users: 16, Path: "/api/products"}},
+	})
+	harness.FailOn(t, err)
+	t.Cleanup(func() { crowd.Stop() })
+	c.Await("12,000 requests", func() bool { return requests()[1]-before[1] > 12000 })
 	after := requests()
+	c.Satisfied(crowd.Stop())
 	old, canary := after[1]-before[1], after[2]-before[2]
-	tolerance := 0.01
-	if driver == "haproxy" {
-		tolerance = 0.035 // it draws a pool at random, and this is five standard deviations of 1,000 draws
-	}
-	if share := float64(canary) / float64(old+canary); math.Abs(share-0.05) > tolerance {
+	if share := float64(canary) / float64(old+canary); share < 0.04 || share > 0.06 {
 		t.Errorf("the canary got %d of %d requests, want 5 %%", canary, old+canary)
 	}
 	c.Must("rollout", "promote", "shop", "-full")
