@@ -34,7 +34,7 @@ func (m *machine) isUnproven() bool {
 	})
 }
 
-// examineMounts reports whether an unproven guest certainly lacks a volume. If it has all, that is recorded.
+// examineMounts reports whether an unproven guest has never used one of its volumes. If it has all, that is recorded.
 func (m *machine) examineMounts() (lacks bool) {
 	shares := new(processTable).of(m).shares
 	hasAll := len(shares) > 0
@@ -54,9 +54,12 @@ var readCalls = regexp.MustCompile(`syscr: (\d+)`)
 // queues is the number of queues of a virtiofs device. One thread may serve all.
 const queues = 2
 
-// hasRequests reports whether virtiofsd has ever had a request of the guest, whose first one is the mount. Its main
-// thread only talks to QEMU. The thread of a queue is woken once at its start, and then for requests. Each time it
-// makes a read, which the kernel counts.
+// hasRequests reports whether virtiofsd has ever had requests of the guest. Its main thread only talks to QEMU. The
+// thread of a queue is woken once at its start, and then for requests. Each time it makes a read, which the kernel
+// counts.
+//
+// The mount alone may not be enough, so a guest counts as unmounted until it first uses its volume. A lower limit
+// could take the start for a mount, and the disk with the only copy of the data would be deleted.
 func (s share) hasRequests() (has, known bool) {
 	for _, pid := range s.pids {
 		for _, thread := range listNumbers(fmt.Sprintf("/proc/%d/task", pid)) {

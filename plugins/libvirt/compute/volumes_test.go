@@ -43,7 +43,8 @@ func (r *rig) startAsOlderDriver() *machine {
 func TestOlderGuestKeepsItsDiskUnlessItHasMounted(t *testing.T) {
 	parallel(t)
 	for name, tc := range map[string]struct{ mount, unmounted string }{
-		"mounted":     {"mount -t virtiofs volume0 /proc;", ""},
+		// The guest uses its volume, because the driver cannot tell the mount alone from the start of virtiofsd.
+		"mounted":     {"mount -t virtiofs volume0 /proc; echo rows >/proc/table;", ""},
 		"not mounted": {"", "web-1"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -60,6 +61,9 @@ func TestOlderGuestKeepsItsDiskUnlessItHasMounted(t *testing.T) {
 			waittest.Until(t, "the guest has written", func() bool {
 				return strings.HasSuffix(lastConsoleLine(m.record.Dir), `written"`)
 			})
+			if _, err := os.Stat(filepath.Join(r.spec.Volumes[0].Source, "table")); (err == nil) != (tc.unmounted == "") {
+				t.Fatalf("the guest's file in the volume: %v", err)
+			}
 			wantMatch(t, r.health().Attributes[sdk.Unmounted], "^"+tc.unmounted+"$")
 			wantMatch(t, strings.Join(r.inspect().Drift.Changes, ";"), "^$")
 
