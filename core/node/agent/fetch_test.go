@@ -50,15 +50,15 @@ func TestFetchIsTold(t *testing.T) {
 		n.compute.onFetch = slowFetch(60*time.Second, 20*time.Second, 40*time.Second)
 		ids := []string{"web-a", "web-b", "web-c"}
 		n.deploy(revision(nil), ids...)
-		n.after(14500 * time.Millisecond) // between two reports
 		before := n.store.Seq()
+		n.after(14500 * time.Millisecond) // between two reports
 		tellers, f := n.fetching(ids...)
 		if len(tellers) != 1 || f.Total != 1000 || f.Done < 200 || f.Done > 250 {
 			t.Fatalf("after a quarter of the time %v tell %+v, want one of them about 250 of 1000 bytes", tellers, f)
 		}
 		// Each of the three reports the phase creating after a second. In addition there is at most one report a second.
-		if before > 1+3+15 {
-			t.Errorf("%d records after 14.5 s", before)
+		if wrote := n.store.Seq() - before; wrote > 3+14 {
+			t.Errorf("%d records in 14.5 s", wrote)
 		}
 		n.after(10 * time.Second)
 		stuck := n.store.Seq()
