@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -202,12 +203,18 @@ func TestProbes(t *testing.T) {
 
 // Node.js listens only on [::1] if "localhost" resolves to that first.
 func TestProgramOnTheOtherLoopback(t *testing.T) {
-	l, err := net.Listen("tcp", "[::1]:0")
+	// The number of a free port of one address may be in use on the other, so the test holds it on both.
+	var address string
+	var l net.Listener
+	var err error = syscall.EADDRINUSE
+	for errors.Is(err, syscall.EADDRINUSE) {
+		address = need.ClosedPort(t)
+		l, err = net.Listen("tcp", strings.Replace(address, "127.0.0.1", "[::1]", 1))
+	}
 	if err != nil {
 		t.Skipf("this machine has no IPv6: %v", err)
 	}
 	defer func() { _ = l.Close() }()
-	address := fmt.Sprintf("127.0.0.1:%d", l.Addr().(*net.TCPAddr).Port)
 	probe, err := health.NewProber(core.HealthCheck{
 		Type: core.CheckTCP, Port: "http", Timeout: core.Duration(time.Minute),
 	}, at(address))
