@@ -379,6 +379,9 @@ func TestUnreadableObjectEndsRun(t *testing.T) {
 		"unknown kind": {Kind: "comet", ID: "web", Value: []byte(`{"format":1}`)},
 	} {
 		for _, loaded := range []bool{true, false} {
+			if loaded && op.Kind == "comet" {
+				continue // unknown kinds cannot be listed
+			}
 			store := coretest.NewStore()
 			write := func() {
 				if _, err := store.Propose(t.Context(), core.Txn{Meta: meta, Ops: []core.Op{op}}); err != nil {
@@ -396,8 +399,6 @@ func TestUnreadableObjectEndsRun(t *testing.T) {
 					t.Fatal(err)
 				}
 				write()
-			} else if op.Kind == "comet" {
-				continue // unknown kinds cannot be listed
 			}
 			if code := core.CodeOf(<-ended); code != core.CodeUnsupported && code != core.CodeCorrupt {
 				t.Errorf("%s, loaded %t: ended with %s", name, loaded, code)
