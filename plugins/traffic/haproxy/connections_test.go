@@ -119,15 +119,15 @@ func TestConnectionsAfterASwitch(t *testing.T) {
 		return observe(t, d, "db").Pools[0].Endpoints[0].InFlight == 2 &&
 			observe(t, d, "web").Pools[0].Endpoints[0].InFlight == 3
 	})
+	switched := time.Now() // before the calls, because the drain time begins during them
 	apply(t, d, next(db, pool(1, 0, blue), pool(2, 1, green)))
 	apply(t, d, next(web, pool(1, 0, blue), pool(2, 1, green)))
-	switched := time.Now()
 	for _, in := range ends {
 		if n, err := in.ReadByte(); err == nil {
 			t.Errorf("an old connection says %q, want its end", n)
 		}
 	}
-	if took := time.Since(switched); took < time.Second/2 {
+	if took := time.Since(switched); took < web.Drain {
 		t.Errorf("connections ended %s after the switch, before their time", took)
 	}
 	if e := observe(t, d, "web").Pools[0].Endpoints[0]; e.InFlight != 1 || e.State != sdk.EndpointUp {

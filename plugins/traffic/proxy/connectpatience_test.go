@@ -91,6 +91,7 @@ func TestRequestsWaitForEndpoint(t *testing.T) {
 		first, second := sdktest.FreeAddress(t), sdktest.FreeAddress(t)
 		r.apply(pool(1, first, second))
 		var received atomic.Int64
+		began := time.Now()
 		listenLater(t, first, 300*time.Millisecond, func(_ http.ResponseWriter, req *http.Request) {
 			received.Add(1)
 			if data, err := io.ReadAll(req.Body); err != nil ||
@@ -98,11 +99,10 @@ func TestRequestsWaitForEndpoint(t *testing.T) {
 				t.Errorf("received %q, %v", data, err)
 			}
 		})
-		began := time.Now()
 		if got := r.sendRequests(c, 60); got[http.StatusOK] != 60 || received.Load() != 60 {
 			t.Errorf("answers by status: %v; %d received", got, received.Load())
 		}
-		if took := time.Since(began); took < 250*time.Millisecond {
+		if took := time.Since(began); took < 300*time.Millisecond {
 			t.Errorf("answered after %s, before the endpoint was there", took)
 		}
 	})
