@@ -20,7 +20,7 @@ func usePlugins(ctx context.Context, dir string) (done func(), err error) {
 	for {
 		lock, err := tryLock(dir)
 		if err == nil {
-			return func() { _ = lock.Close() }, nil // and so unlocks it
+			return func() { unlock(lock) }, nil
 		}
 		if !errors.Is(err, errBusy) {
 			return nil, err
@@ -41,7 +41,7 @@ func (t *target) pruneProviders() (freed int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	defer func() { _ = lock.Close() }() // and so unlocks it
+	defer unlock(lock)
 	used := map[string]bool{}
 	if err := errors.Join(readLocks(filepath.Join(t.StateDir, "modules"), used),
 		readLocks(filepath.Join(t.StateDir, "instances"), used)); err != nil {

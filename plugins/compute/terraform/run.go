@@ -93,7 +93,7 @@ func (t *target) ended(i *instance, r *run, err error) {
 func (t *target) resume(i *instance) error {
 	lock, err := tryLock(i.dir)
 	if err == nil {
-		defer func() { _ = lock.Close() }()              // and so unlocks it
+		defer unlock(lock)
 		return errors.Join(i.read(), seal(i.dir, t.key)) // the job may have ended since the instance was read
 	}
 	if !errors.Is(err, errBusy) {
@@ -113,7 +113,7 @@ func (t *target) resume(i *instance) error {
 		for {
 			if lock, err := tryLock(i.dir); !errors.Is(err, errBusy) {
 				if err == nil {
-					_ = lock.Close() // and so unlocks it
+					unlock(lock)
 				}
 				t.ended(i, r, nil)
 				return
@@ -143,6 +143,13 @@ func tryLock(dir string) (*os.File, error) {
 		return nil, errors.Join(err, f.Close())
 	}
 	return f, nil
+}
+
+// unlock releases the lock of tryLock. Closing alone is not enough: a job that another goroutine is starting shares the
+// lock until it has loaded its program.
+func unlock(lock *os.File) {
+	_ = syscall.Flock(int(lock.Fd()), syscall.LOCK_UN) // fails only if the file is closed
+	_ = lock.Close()                                   // nothing was written
 }
 
 // wait returns when the job has ended.
