@@ -9,9 +9,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	wal "github.com/hashicorp/raft-wal"
 	walfs "github.com/hashicorp/raft-wal/fs"
@@ -21,6 +23,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/raftstore/fsm"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // writtenLog has the files of a log that was written and never closed, as after a killed process.
@@ -236,7 +239,17 @@ func unflushed(t *testing.T) (files map[string][]byte, records []core.Record) {
 	t.Helper()
 	dir := t.TempDir()
 	for run := range 2 {
-		s := openStore(t, Config{Dir: dir, segmentBytes: corruptSegment, FSM: fsm.Options{FlushEvery: time.Hour}})
+		var isChecked atomic.Bool
+		logger := hclog.New(&hclog.LoggerOptions{Exclude: func(_ hclog.Level, message string, _ ...any) bool {
+			isChecked.CompareAndSwap(false, message == "the store is checked")
+			return true
+		}})
+		s := openStore(t, Config{
+			Dir: dir, Logger: logger, segmentBytes: corruptSegment, FSM: fsm.Options{FlushEvery: time.Hour},
+		})
+		if run == 1 {
+			waittest.Until(t, "the check at the start, which flushes, has ended", isChecked.Load)
+		}
 		for i := range 30 {
 			write(t, s, fmt.Sprint(run, "-", i), strings.Repeat("v", i*40))
 		}
