@@ -29,7 +29,8 @@ const (
 //	13 restores that set data aside by a rename, and that are undone as a whole; builds, forwarded ports and
 //	   tasks before a stop: LevelWhole
 //	14 the answers that a rollout has counted, inputs of builds, packed history, and reverted volumes: LevelLasting
-const Level = LevelLasting
+//	15 outcomes of requests, results of rollouts, and what half-broken machines report: LevelOutcomes
+const Level = LevelOutcomes
 
 // LevelRolling is the level that rolling rollouts came with.
 const LevelRolling = 2
@@ -71,6 +72,9 @@ const LevelWhole = 13
 
 // LevelLasting is the level at which every node reads packed history, and notices a volume that was reverted.
 const LevelLasting = 14
+
+// LevelOutcomes is the level at which every node reports what hangs: requests, disks and links.
+const LevelOutcomes = 15
 
 // ClusterObject is the id of the only Cluster object.
 const ClusterObject = "cluster"
