@@ -108,7 +108,7 @@ var subjects = []subject{
 	{"plugins/compute/process/", "plugins/compute/process e2e/drivers/drift_process e2e/rollouts"},
 	{"plugins/compute/docker/", "plugins/compute/docker e2e/*/*docker* e2e/drivers/derived* e2e/compose"},
 	{"plugins/compute/terraform/ cmd/terraform-provider-instar/", "e2e/*/*terraform*"},
-	{"plugins/libvirt/", "e2e/drivers/libvirt* e2e/guests"},
+	{"plugins/libvirt/", "e2e/drivers/libvirt* e2e/guests e2e/cluster/upgrade_guest"},
 	{"plugins/kubernetes/", "e2e/drivers/kubernetes e2e/drivers/remote*"},
 	{"plugins/ec2/", "e2e/drivers/ec2"},
 
