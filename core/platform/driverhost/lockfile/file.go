@@ -198,12 +198,16 @@ func flock(file *os.File) error {
 func (f *File) Read() (Content, error) {
 	content := Content{Format: core.Format}
 	data, err := os.ReadFile(f.path)
-	if err == nil {
-		err = json.Unmarshal(data, &content)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return content, core.Errorf(core.CodeCorrupt, "lock file: %s is damaged: %w", f.path, err).
-			WithHint("restore %s, or lock the drivers afresh", f.path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		// A lack of descriptors or of permissions says nothing about the content (I16).
+		return content, core.Errorf(core.CodeUnavailable, "the lock file cannot be read: %w", err)
+	default:
+		if err := json.Unmarshal(data, &content); err != nil {
+			return content, core.Errorf(core.CodeCorrupt, "lock file: %s is damaged: %w", f.path, err).
+				WithHint("restore %s, or lock the drivers afresh", f.path)
+		}
 	}
 	if content.Format != core.Format {
 		return content, core.Errorf(core.CodeUnsupported, "lock file %s is in format %d, this instar reads format %d",

@@ -2,12 +2,14 @@ package lockfile_test
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/instarhq/instar/core"
@@ -200,5 +202,25 @@ func TestWhatIsWritten(t *testing.T) {
 	left, err := os.ReadDir(dir)
 	if err != nil || len(left) != 3 {
 		t.Errorf("%v, %v; want the binary, the lock file and its guard", left, err)
+	}
+}
+
+// The limit of descriptors belongs to the whole process, so this test does not run in parallel.
+func TestLackOfDescriptorsIsNoDamage(t *testing.T) {
+	f := lockfile.Open(put(t, filepath.Join(t.TempDir(), lockfile.Name), `{"format": 1}`))
+	var limit syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
+		t.Fatal(err)
+	}
+	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Max: limit.Max}); err != nil {
+		t.Fatal(err)
+	}
+	_, readErr := f.Read()
+	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
+		t.Fatal(err)
+	}
+
+	if !errors.Is(readErr, syscall.EMFILE) || core.CodeOf(readErr) != core.CodeUnavailable {
+		t.Errorf("without descriptors, the error is %q with the code %s", readErr, core.CodeOf(readErr))
 	}
 }
