@@ -38,8 +38,8 @@ type Config struct {
 	Heartbeat time.Duration
 	// Now is the clock for the times of transactions; nil: time.Now. Raft's timers do not use it.
 	Now func() time.Time
-	// DiskStall is the timeout of a write to the log. After it the store fails, because a leader with a hanging disk
-	// would never commit. Default 20s.
+	// DiskStall is the timeout of a write to the log. After it the store fails. A leader gives way to another voter
+	// much sooner. Default 20s.
 	DiskStall time.Duration
 	// Observer, if not nil, receives statistics.
 	Observer Observer
@@ -49,6 +49,7 @@ type Config struct {
 	tune         func(*raft.Config) // for tests: lower limits
 	segmentBytes int                // for tests: smaller files; 0: segmentBytes
 	watchEvery   time.Duration      // for tests: a shorter interval; 0: watchEvery
+	standstill   time.Duration      // for tests: a shorter time; 0: standstill
 }
 
 const (
@@ -82,6 +83,9 @@ func (c *Config) complete() error {
 	}
 	if c.watchEvery == 0 {
 		c.watchEvery = watchEvery
+	}
+	if c.standstill == 0 {
+		c.standstill = standstill
 	}
 	if c.segmentBytes == 0 {
 		c.segmentBytes = segmentBytes

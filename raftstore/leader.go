@@ -50,8 +50,7 @@ func (s *Store) followLeadership(notices <-chan bool) {
 	end := func() {}
 	lose := func() {
 		end()
-		s.queue.pause(s.notLeader())
-		s.leader.clear()
+		s.resign()
 	}
 	defer lose()
 	for {
@@ -63,12 +62,12 @@ func (s *Store) followLeadership(notices <-chan bool) {
 			if !leads {
 				continue
 			}
-			term, cancel := context.WithCancel(s.stopping)
-			taken := make(chan struct{})
-			end = func() { cancel(); <-taken }
+			elected, cancel := context.WithCancel(s.stopping)
+			ended := make(chan struct{})
+			end = func() { cancel(); <-ended }
 			go func() {
-				defer close(taken)
-				s.takeOver(term)
+				defer close(ended)
+				s.lead(elected)
 			}()
 		}
 	}
@@ -82,7 +81,7 @@ func (s *Store) takeOver(term context.Context) {
 			err = s.begin()
 		}
 		if err == nil {
-			if term.Err() == nil { // otherwise lose has been called, or waits for us
+			if term.Err() == nil { // otherwise lead has resigned, or waits for us
 				s.queue.resume(s.machine.Position().Time)
 				s.leader.set(term)
 			}

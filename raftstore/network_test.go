@@ -23,6 +23,7 @@ type network struct {
 	changed chan struct{}
 	blocked map[way]bool
 	delay   map[way]time.Duration
+	largest map[string]int    // by sender: the size above which a write never arrives
 	raft    map[string]string // the address of each node's Raft listener
 	forward map[string]string
 }
@@ -32,7 +33,7 @@ type way struct{ from, to string }
 func newNetwork() *network {
 	return &network{
 		changed: make(chan struct{}), blocked: map[way]bool{}, delay: map[way]time.Duration{},
-		raft: map[string]string{}, forward: map[string]string{},
+		largest: map[string]int{}, raft: map[string]string{}, forward: map[string]string{},
 	}
 }
 
@@ -47,7 +48,17 @@ func (n *network) set(change func()) {
 // cut blocks the messages between two nodes in one direction. Sent data waits, as with TCP.
 func (n *network) cut(from, to string) { n.set(func() { n.blocked[way{from, to}] = true }) }
 
-func (n *network) heal() { n.set(func() { clear(n.blocked); clear(n.delay) }) }
+func (n *network) heal() { n.set(func() { clear(n.blocked); clear(n.delay); clear(n.largest) }) }
+
+// dropLarge lets only the small messages of a node pass, like a link with a wrong MTU.
+func (n *network) dropLarge(from string, largest int) { n.set(func() { n.largest[from] = largest }) }
+
+func (n *network) isTooLarge(from string, size int) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	largest, isLimited := n.largest[from]
+	return isLimited && size > largest
+}
 
 func (n *network) slow(from, to string, by time.Duration) {
 	n.set(func() { n.delay[way{from, to}] = by })
@@ -155,6 +166,9 @@ func (c *faultyConn) Write(data []byte) (int, error) {
 	c.mu.Unlock()
 	if err := c.network.pass(c.way, deadline, c.closed); err != nil {
 		return 0, err
+	}
+	if c.network.isTooLarge(c.way.from, len(data)) {
+		return 0, os.ErrDeadlineExceeded
 	}
 	return c.Conn.Write(data)
 }

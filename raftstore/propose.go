@@ -87,9 +87,11 @@ func (s *Store) group() {
 		for i, p := range group {
 			records[i] = p.raw
 		}
+		s.proposing.Add(1)
 		future := s.raft.Apply(fsm.EncodeGroup(records), 0)
 		go func() {
 			s.answer(group, future)
+			s.proposing.Add(-1)
 			<-slots
 		}()
 	}

@@ -323,6 +323,8 @@ func (s *Store) install(incoming *fsm.Incoming) error {
 	busy.RetryAfter = time.Second
 	s.queue.pause(busy)
 	defer func() { s.queue.resume(s.machine.Position().Time) }()
+	s.isInstalling.Store(true)
+	defer s.isInstalling.Store(false)
 	meta := &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Size: stat.Size()}
 	if err := s.raft.Restore(meta, checkedFile{file, incoming, stat.Size()}, 0); err != nil {
 		return core.Errorf(core.CodeTimeout, "restore: it is not known whether the snapshot is in place: %w", err).

@@ -36,6 +36,10 @@ type Store struct {
 	repairMu  sync.Mutex // repairs from snapshots share one file
 	restoreMu sync.Mutex // so do restores
 
+	mute         mute
+	proposing    atomic.Int32 // groups that Raft has not answered
+	isInstalling atomic.Bool  // Raft is installing a restored state
+
 	stopping context.Context // ends with Close or a failure
 	stop     context.CancelCauseFunc
 	work     sync.WaitGroup
@@ -194,7 +198,7 @@ func (s *Store) start() (err error) {
 	err = s.makeRaft(func() (err error) {
 		var started atomic.Pointer[raft.Raft] // its goroutines begin before NewRaft returns
 		s.raft, err = raft.NewRaft(s.config.raft(notify), s.adapter, cached, s.log, s.adapter,
-			quiet(s.transport, s.stopping.Done(), func(f follower) bool { return leads(started.Load(), f) }))
+			quiet(s.mute.wrap(s.transport), s.stopping.Done(), func(f follower) bool { return leads(started.Load(), f) }))
 		started.Store(s.raft)
 		return err
 	})
