@@ -168,6 +168,8 @@ type NodeStatus struct {
 	Reason string    `json:"reason,omitempty"`
 	// Planned: the node is down because its machine has shut down in order. Since level 9.
 	Planned bool `json:"planned,omitempty"`
+	// Flapping: its heartbeats stop again and again, so it is not ready before they are steady. Since level 15.
+	Flapping bool `json:"flapping,omitempty"`
 }
 
 // Text returns the state with its time: "unreachable since 14:03:07 UTC".

@@ -68,6 +68,10 @@ func memberRisks(m *core.MemberView, hasLeader bool, add addRisk) {
 		add(core.ProblemMember, core.SeverityNotice, name, "", "%s is leaving: %s", name, m.Member.Reason)
 	case !m.Reachable && m.Status != nil && m.Status.Planned:
 		add(core.ProblemNodeDown, core.SeverityNotice, name, remedy, "%s is %s", name, m.Status.Text())
+	case m.Status != nil && m.Status.Flapping:
+		add(core.ProblemNodeDown, core.SeverityWarning, name,
+			"check its network and its load; it is used again when its heartbeats have been steady for a minute",
+			"node %s loses its connection again and again", name)
 	case !m.Reachable && m.Status != nil && m.Status.State == core.NodeDown:
 		add(core.ProblemNodeDown, core.SeverityWarning, name, remedy, "node %s is down", name)
 	case !m.Reachable:

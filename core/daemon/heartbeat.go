@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
 	"github.com/instarhq/instar/core/node/agent"
 	"github.com/instarhq/instar/core/platform/heartbeat"
@@ -35,11 +36,14 @@ func (d *Daemon) startHeartbeat(context.Context) error {
 		d.mesh.Handle(heartbeat.Path, b.server)
 		send = heartbeat.Local(b.server, heartbeat.HTTP(d.mesh.Client(), mesh.URL))
 	}
+	started := time.Now()
 	b.client = heartbeat.NewClient(heartbeat.ClientConfig{
 		Leader: d.store.Leader, Send: send, Clock: d.wall, Logger: d.log.Named("heartbeat"),
 		Beat: func() heartbeat.Beat {
 			a := b.agent.Load()
-			return heartbeat.Beat{Node: d.cfg.Node, Seq: d.state.View().Seq(), Settled: a != nil && a.Settled()}
+			return heartbeat.Beat{
+				Node: d.cfg.Node, Seq: d.state.View().Seq(), Settled: a != nil && a.Settled(), Started: started,
+			}
 		},
 	})
 	d.beats = b

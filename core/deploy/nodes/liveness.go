@@ -68,15 +68,29 @@ func (w *watcher) changedStatuses(r state.Reader) []core.NodeStatus {
 		sights[name] = sight
 	}
 	limits := limitsOf(r, sights)
+	maps.DeleteFunc(w.gaps, func(name string, _ *gapHistory) bool { return !sights[name].Heard })
 	var out []core.NodeStatus
 	for _, name := range slices.Sorted(maps.Keys(sights)) {
 		sight := sights[name]
 		old, _ := state.NodeStatuses.Get(r, name)
+		isFlapping := w.isFlapping(name, &old, &sight, limits.storm)
 		next, reason := limits.nextState(old, state.NodeStatuses.Seq(r, name), &sight, now)
+		mayStore := state.HasLevel(r, core.LevelOutcomes)
+		switch {
+		case isFlapping:
+			next, reason = limits.flappingState(&old, mayStore, now), flappingReason
+		case old.Flapping && next == "":
+			next, reason = old.State, "it does not flap any more, but is not ready"
+		}
 		if next == "" {
 			continue
 		}
+
 		status := core.NodeStatus{Format: core.Format, Node: name, State: next, Since: now, Reason: reason}
+		status.Flapping = isFlapping && mayStore
+		if next == old.State {
+			status.Since = old.Since
+		}
 		if node, _ := state.Nodes.Get(r, name); next != core.NodeReady && node.Shutdown != nil &&
 			!node.Shutdown.Ended.IsZero() {
 			status.State, status.Planned, status.Reason = core.NodeDown, true, "its machine has shut down"
@@ -84,6 +98,33 @@ func (w *watcher) changedStatuses(r state.Reader) []core.NodeStatus {
 		out = append(out, status)
 	}
 	return out
+}
+
+// isFlapping reports whether a node flaps. The finding of an earlier leader counts, too.
+func (w *watcher) isFlapping(node string, old *core.NodeStatus, sight *heartbeat.Sight, isMassOutage bool) bool {
+	if w.gaps[node] == nil {
+		w.gaps[node] = &gapHistory{}
+	}
+	if w.gaps[node].observe(sight, isMassOutage, time.Now()) {
+		return true
+	}
+	return old.Flapping && !isSteady(sight)
+}
+
+const flappingReason = "its heartbeats stop again and again"
+
+// flappingState returns the state to write for a node that flaps; empty: the stored status is right. The node becomes
+// down although it is never silent for long, or its instances would never be replaced.
+func (l limits) flappingState(old *core.NodeStatus, mayStore bool, now time.Time) core.NodeState {
+	switch {
+	case old.State != core.NodeUnreachable && old.State != core.NodeDown:
+		return core.NodeUnreachable
+	case old.State == core.NodeUnreachable && now.Sub(old.Since) > l.down-l.unreachable:
+		return core.NodeDown
+	case mayStore && !old.Flapping:
+		return old.State
+	}
+	return ""
 }
 
 // limitSilence limits the silence of a node to the time since it joined. A negative time, after the clock was set back,

@@ -35,7 +35,7 @@ func Loop(liveness Liveness) loop.Loop {
 		Every:          lookEvery,
 		Retry:          retry.Backoff{First: lookEvery, Most: lookEvery},
 		Start: func(term *loop.Term) loop.Reconciler {
-			w := &watcher{Term: term, liveness: liveness}
+			w := &watcher{Term: term, liveness: liveness, gaps: map[string]*gapHistory{}}
 			w.leases = newLeaseAssigner(w)
 			return w
 		},
@@ -47,7 +47,8 @@ type watcher struct {
 	*loop.Term
 	liveness  Liveness
 	leases    *leaseAssigner
-	listening bool // for heartbeats
+	gaps      map[string]*gapHistory // by node
+	listening bool                   // for heartbeats
 }
 
 // Concerns finds instances that were created while the lease of their target moved, or that a restore has brought

@@ -31,6 +31,8 @@ type Beat struct {
 	Seq uint64 `json:"seq"`
 	// Settled: the agent has compared the instances with its drivers, and reported the result.
 	Settled bool `json:"settled"`
+	// Started is when its instard started, which tells a restart from a broken link. Zero: an older version.
+	Started time.Time `json:"started,omitzero"`
 	// Time is what the clock of the node's machine shows.
 	Time time.Time `json:"time,omitzero"`
 }
