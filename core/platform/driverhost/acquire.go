@@ -132,7 +132,7 @@ func (t *target) attach(daemon context.Context, l *launched) *session {
 	}
 	if err == nil {
 		var s *session
-		s, err = newSession(ctx, t, proc, l.Path, l.Digest)
+		s, err = newSession(ctx, t, proc, l.Path, l.Digest, t.host.timing.describe)
 		if err == nil {
 			s.outbound = l.Outbound
 			t.log.Info("attached to the running driver", "pid", l.PID)
@@ -209,20 +209,23 @@ func (t *target) launchImage(ctx context.Context, img image) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
+	attempt := t.host.starts.begin(img.path, &t.host.timing)
 	proc, err := launch.Start(ctx, launch.Options{
 		Path: img.path, Dir: dir, SocketDir: t.host.sockets, Log: t.logPath(),
-		Env: launch.Environment(t.host.cfg.Logger.GetLevel()), Timeout: t.host.timing.handshake,
+		Env: launch.Environment(t.host.cfg.Logger.GetLevel()), Timeout: attempt.handshake,
 		Logger: t.log.Named("plugin"),
 	})
 	if err != nil {
+		attempt.end(err)
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
 	systemd.Release(proc.State().PID, t.log) // before Configure, which may start other processes
 	err = img.runs(proc.State().PID)
 	var s *session
 	if err == nil {
-		s, err = newSession(ctx, t, proc, img.path, img.digest)
+		s, err = newSession(ctx, t, proc, img.path, img.digest, attempt.describe)
 	}
+	attempt.end(err)
 	if err != nil {
 		end, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()

@@ -210,3 +210,13 @@ func TestStoppedProcessIsReplaced(t *testing.T) {
 		t.Errorf("process %d is still there", old)
 	}
 }
+
+func TestSlowDriverGetsMoreTime(t *testing.T) {
+	t.Parallel()
+	h := start(t, config(t, install(t, "instar-compute-slow")).Hasty())
+	err := h.Open(t.Context(), driverhost.TargetConfig{Kind: core.DriverCompute, Driver: "slow", Name: "local"})
+	if err == nil || !strings.Contains(err.Error(), "no handshake within") {
+		t.Errorf("the first start says %v", err)
+	}
+	healthy(t, h)
+}

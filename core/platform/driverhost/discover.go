@@ -201,8 +201,8 @@ func (h *Host) describe(ctx context.Context, f file) (*core.Driver, error) {
 
 // ask launches a binary only to read its description.
 func (h *Host) ask(ctx context.Context, f file, img image) (described core.Driver, err error) {
-	err = h.withProcess(ctx, f.kind, img, func(driver sdk.Driver, protocol int) error {
-		desc, err := describe(ctx, driver, f.kind, f.name, h.timing.describe)
+	err = h.withProcess(ctx, f.kind, img, func(driver sdk.Driver, protocol int, limit time.Duration) error {
+		desc, err := describe(ctx, driver, f.kind, f.name, limit)
 		if err != nil {
 			return err
 		}
@@ -219,8 +219,8 @@ func (h *Host) CheckTarget(ctx context.Context, target TargetConfig) error {
 		return err
 	}
 
-	err = h.withProcess(ctx, target.Kind, img, func(driver sdk.Driver, _ int) error {
-		ctx, cancel := context.WithTimeout(ctx, h.timing.describe)
+	err = h.withProcess(ctx, target.Kind, img, func(driver sdk.Driver, _ int, limit time.Duration) error {
+		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
 		return driver.(sdk.TargetChecker).CheckTarget(ctx, target.Config) // every client is one
 	})
@@ -232,8 +232,9 @@ func (h *Host) CheckTarget(ctx context.Context, target TargetConfig) error {
 
 // withProcess launches a binary for calls that need no target.
 func (h *Host) withProcess(
-	ctx context.Context, kind core.DriverKind, img image, call func(driver sdk.Driver, protocol int) error,
-) error {
+	ctx context.Context, kind core.DriverKind, img image,
+	call func(driver sdk.Driver, protocol int, limit time.Duration) error,
+) (err error) {
 	root := filepath.Join(h.cfg.StateDir, "describing")
 	if err := os.MkdirAll(root, 0o700); err != nil {
 		return err
@@ -243,9 +244,11 @@ func (h *Host) withProcess(
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // has only the keys and the log of the ended process
+	attempt := h.starts.begin(img.path, &h.timing)
+	defer func() { attempt.end(err) }()
 	proc, err := launch.Start(ctx, launch.Options{
 		Path: img.path, Dir: dir, SocketDir: h.sockets, Log: filepath.Join(dir, "log"),
-		Env: launch.Environment(h.cfg.Logger.GetLevel()), Timeout: h.timing.handshake, Logger: h.log.Named("plugin"),
+		Env: launch.Environment(h.cfg.Logger.GetLevel()), Timeout: attempt.handshake, Logger: h.log.Named("plugin"),
 	})
 	if err != nil {
 		return err
@@ -261,5 +264,5 @@ func (h *Host) withProcess(
 	if err != nil {
 		return err
 	}
-	return call(driver, proc.State().Protocol)
+	return call(driver, proc.State().Protocol, attempt.describe)
 }

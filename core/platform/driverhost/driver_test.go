@@ -30,6 +30,7 @@ var programs = map[string]func(){
 	"instar-metrics-good":    func() { serve.Run(&sdktest.NoopMetrics{Name: "good"}) },
 	"instar-compute-exits":   func() { fmt.Fprintln(os.Stderr, "no licence found"); os.Exit(3) },
 	"instar-compute-hangs":   hang,
+	"instar-compute-slow":    func() { <-time.After(1100 * time.Millisecond); serve.Run(named("slow")) },
 	"instar-compute-rubbish": func() { fmt.Println("hello, world"); hang() },
 	"instar-compute-old":     serveOldProtocol,
 	"instar-compute-mute":    func() { serve.Run(mute{named("mute")}) },

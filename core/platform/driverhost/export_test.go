@@ -31,3 +31,10 @@ func (c Config) Resigned() Config {
 	c.timing.pause = 24 * time.Hour
 	return c
 }
+
+// Hasty gives the first start of a driver one second.
+func (c Config) Hasty() Config {
+	c = c.Patient()
+	c.timing.handshake, c.timing.pause = time.Second, time.Millisecond
+	return c
+}

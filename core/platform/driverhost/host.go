@@ -60,6 +60,7 @@ type Host struct {
 	cfg     Config
 	log     hclog.Logger
 	timing  timing
+	starts  startPatience
 	lock    *lockfile.File
 	images  *images
 	sockets string   // directory for sockets, with a short path

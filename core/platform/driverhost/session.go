@@ -49,7 +49,7 @@ var troubles = []string{"configure", "ping", "probe"}
 
 // newSession reads the description of a process. It returns an error if the description does not match the file name.
 func newSession(
-	ctx context.Context, t *target, proc *launch.Process, path string, digest core.Digest,
+	ctx context.Context, t *target, proc *launch.Process, path string, digest core.Digest, describeLimit time.Duration,
 ) (*session, error) {
 	driver, err := proc.Driver(sdk.Kind(t.key.kind))
 	if err != nil {
@@ -58,7 +58,7 @@ func newSession(
 	s := &session{
 		proc: proc, driver: driver, timing: t.host.timing, path: path, digest: digest, trouble: map[string]string{},
 	}
-	s.desc, err = describe(ctx, driver, t.key.kind, t.key.driver, s.timing.describe)
+	s.desc, err = describe(ctx, driver, t.key.kind, t.key.driver, describeLimit)
 	if err != nil {
 		return nil, err
 	}
