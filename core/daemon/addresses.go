@@ -26,7 +26,7 @@ const releaseLimit = 15 * time.Second
 func (d *Daemon) startAddresses(context.Context) error {
 	node := &addresses.Node{
 		Name: d.cfg.Node, State: d.state, Current: d.current, Heard: d.heard, IsStopping: d.shutdown.IsStopping,
-		Configure: d.configureAddresses, Logger: d.log.Named("addresses"),
+		IsRelayStuck: d.relay.IsStuck, Configure: d.configureAddresses, Logger: d.log.Named("addresses"),
 	}
 	d.background("addresses", node.Run)
 	return nil

@@ -31,13 +31,14 @@ const (
 
 // Node configures the driver of one node. All fields are required.
 type Node struct {
-	Name       string
-	State      *state.State
-	Current    func(context.Context) error // returns when the replica has all that the leader has
-	Heard      func() time.Time            // when the leader last accepted a heartbeat
-	IsStopping func() bool                 // whether the machine shuts down
-	Configure  func(context.Context, vrrp.Settings) error
-	Logger     hclog.Logger
+	Name         string
+	State        *state.State
+	Current      func(context.Context) error // returns when the replica has all that the leader has
+	Heard        func() time.Time            // when the leader last accepted a heartbeat
+	IsStopping   func() bool                 // whether the machine shuts down
+	IsRelayStuck func() bool                 // whether this node's relay does not answer
+	Configure    func(context.Context, vrrp.Settings) error
+	Logger       hclog.Logger
 }
 
 // Run keeps the settings of the driver current until ctx ends. It changes nothing before the node has reached the
@@ -96,8 +97,10 @@ func (n *Node) follow(ctx context.Context, view func() *state.View) error {
 }
 
 func (n *Node) settings(s *situation, isOutdated bool) vrrp.Settings {
+	// A stuck relay makes the routes of the other nodes fail, so they count as outdated. This node must rank below them.
+	isUnfit := n.IsStopping() || n.IsRelayStuck()
 	settings := vrrp.Settings{
-		Addresses: s.addresses, Probes: s.probes, Yield: s.isDrained, Outdated: isOutdated, Leaving: n.IsStopping(),
+		Addresses: s.addresses, Probes: s.probes, Yield: s.isDrained, Outdated: isOutdated, Leaving: isUnfit,
 	}
 	if s.hasOutcast {
 		settings.PreferUntil = n.Heard().Truncate(renewEvery).Add(preferFor).Unix()

@@ -26,6 +26,8 @@ const (
 	syncTimeout = 20 * time.Second
 	// startTimeout is the time after which a relay that does not start makes the other nodes unreachable.
 	startTimeout = 10 * time.Second
+	// stuckAfter is how long the relay may fail to answer before this node gives up its floating addresses.
+	stuckAfter = 5 * time.Second
 	// planPause is the pause after a plan was built, as a multiple of the time that this took. It bounds the share of the
 	// processor that is spent on plans.
 	planPause = 10
@@ -75,6 +77,7 @@ type Relay struct {
 	unreached    map[string]string        // by node: why its relay is not reached
 	failure      error                    // why the plan is not in effect
 	failingSince time.Time                // when the first of the current failures happened
+	askedAt      time.Time                // of the oldest call that the driver has not answered well; zero: none
 	updated      chan struct{}            // closed and replaced at every change of the fields above
 }
 
@@ -131,9 +134,11 @@ func (r *Relay) Run(ctx context.Context) error {
 		return err
 	}
 	for {
+		r.noteCall(true)
 		if err := r.sync(ctx); err != nil && ctx.Err() == nil {
 			r.recordFailure(err)
 		}
+		r.noteCall(false)
 		pause := time.NewTimer(planPause * r.planTime)
 		select {
 		case <-pause.C:
@@ -145,6 +150,26 @@ func (r *Relay) Run(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// noteCall records the beginning or the end of a sync, for IsStuck. The time goes on across syncs that fail.
+func (r *Relay) noteCall(isRunning bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case isRunning && r.askedAt.IsZero():
+		r.askedAt = time.Now()
+	case !isRunning && r.failure == nil:
+		r.askedAt = time.Time{}
+	}
+}
+
+// IsStuck reports whether the relay of this node has not answered for some seconds. Requests that this node gets for
+// the instances of other nodes may hang then.
+func (r *Relay) IsStuck() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return !r.askedAt.IsZero() && time.Since(r.askedAt) > stuckAfter
 }
 
 // awaitWork waits until the plan is outdated, or it is time to read from the driver.

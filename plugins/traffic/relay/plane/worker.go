@@ -41,7 +41,13 @@ type Worker struct {
 	log   hclog.Logger
 	link  *handover.Link // nil if not connected
 	ended bool
+	// unanswered is the number of consecutive calls that have run out of time.
+	unanswered int
 }
+
+// unansweredLimit is the number of calls, of startTimeout each, after which a silent process is replaced. Calls are
+// counted instead of seconds, so a pause of the whole machine counts once.
+const unansweredLimit = 3
 
 // NewWorker returns a client of the relay process of a state directory. The first call starts the process if it does
 // not run.
@@ -145,7 +151,29 @@ func (w *Worker) callOnce(c call) (report Report, err error) {
 	if err == nil {
 		err = w.link.Receive(&report)
 	}
+
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		w.unanswered++
+	} else {
+		w.unanswered = 0
+	}
+	if w.unanswered >= unansweredLimit {
+		w.killSilent()
+	}
 	return report, err
+}
+
+// killSilent ends a process that does not answer, so that the next call starts another one. It cannot hand over its
+// listeners, but the next process finds their addresses on disk.
+func (w *Worker) killSilent() {
+	process, err := w.link.Peer()
+	if err == nil {
+		w.log.Error("replacing a relay process that does not answer", "pid", process.Pid)
+		err = errors.Join(process.Kill(), process.Release())
+	}
+	if err != nil {
+		w.log.Error("cannot end the relay process that does not answer", "error", err)
+	}
 }
 
 func (w *Worker) connect() (err error) {
