@@ -37,7 +37,8 @@ volumes { bandwidth = "10MiB" }
 `
 
 // SideBySide runs each test with a cluster of its own, all on one processor: they mostly wait for deadlines.
-func SideBySide(t *testing.T, tests map[string]func(*Replicated)) {
+// Each change gets the options of each cluster before it starts.
+func SideBySide(t *testing.T, tests map[string]func(*Replicated), changes ...func(*testing.T, *node.ClusterOptions)) {
 	need.Root(t)
 	need.Program(t, "rsync")
 	need.Processor(t)
@@ -50,6 +51,9 @@ func SideBySide(t *testing.T, tests map[string]func(*Replicated)) {
 				m, ctx := NewMembersBy(t, Built.Bin, (*lab.Lab).Enter, func(o *node.ClusterOptions) {
 					o.Member, o.NodeConfig = `node_grace = "30s"`, nil
 					o.Config = ReplicatedNode
+					for _, change := range changes {
+						change(t, o)
+					}
 				})
 				r := &Replicated{Members: m, T: t, Ctx: ctx, Dir: t.TempDir()}
 				FailOn(t, os.CopyFS(r.Dir, os.DirFS(bin)))

@@ -1,0 +1,37 @@
+package lab
+
+import (
+	"context"
+	"fmt"
+)
+
+// DropLarge drops the packets between a host and the other hosts that have more bytes than size. The sender is not
+// told, as on a link with a wrong MTU. Heal ends it.
+func (l *Lab) DropLarge(ctx context.Context, i, size int) error {
+	return l.dropAround(ctx, i, fmt.Sprintf("meta length > %d", size))
+}
+
+// DropShare drops a share of the packets between a host and the other hosts, in each direction. Heal ends it.
+func (l *Lab) DropShare(ctx context.Context, i, percent int) error {
+	return l.dropAround(ctx, i, fmt.Sprintf("numgen random mod 100 < %d", percent))
+}
+
+// dropAround drops the packets on the links of a host that match an expression of nftables.
+func (l *Lab) dropAround(ctx context.Context, i int, match string) error {
+	drop := func(from, to int) error {
+		return l.nft(ctx, to, fmt.Sprintf("add rule inet %s in ip saddr %s %s drop", table, l.Address(from), match))
+	}
+
+	for other := 1; other <= l.hosts; other++ {
+		if other == i {
+			continue
+		}
+		if err := drop(i, other); err != nil {
+			return err
+		}
+		if err := drop(other, i); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,147 @@
+package volumes
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/soak"
+	"github.com/instarhq/instar/sdk/kit/retry"
+	"github.com/instarhq/instar/sdk/kit/waittest"
+)
+
+// pastFence is longer than a guard waits. An instance that still runs after it has had its time renewed.
+const pastFence = core.FenceAfter + 2*core.FenceMargin
+
+// troubled is a database with automatic failover on a follower, under writes.
+type troubled struct {
+	*harness.Clerks
+	home, holder, leader int
+	process              int // of the database
+}
+
+func newTroubled(r *harness.Replicated) *troubled {
+	r.Deploy(harness.AutomaticFailover)
+	placeVolume(r, false)
+	s := &troubled{Clerks: r.StartClerks()}
+	s.home, s.holder = r.AwaitCopies()
+	s.process = r.Process(s.home)
+
+	var err error
+	s.leader, err = r.Leader(r.Ctx)
+	harness.FailOn(r.T, err)
+	return s
+}
+
+// third returns the node that is neither the leader nor the volume's.
+func (s *troubled) third() int { return 3 - s.home - s.leader }
+
+// requireUntouched lets the time of a fence pass. Then the same process must serve, with all its rows.
+func (s *troubled) requireUntouched() {
+	s.T.Helper()
+	harness.FailOn(s.T, retry.Pause(s.Ctx, pastFence))
+	if s.Process(s.home) != s.process {
+		s.T.Fatal("the database was killed")
+	}
+	s.At = s.home
+	s.Judge(time.Now())
+}
+
+// awaitCause waits until the first problem of the status has a code, and a text in its message.
+func awaitCause(r *harness.Replicated, code core.ProblemCode, text string) (problems []core.Risk) {
+	r.T.Helper()
+	harness.FailOn(r.T, waittest.Poll(r.Ctx, harness.Patience, "the first problem is "+string(code), func() error {
+		page, err := r.Nodes[r.At].API.Problems(r.Ctx, "")
+		if err != nil {
+			return err
+		}
+
+		problems = page.Items
+		for _, p := range problems {
+			if p.CausedBy != (core.ProblemRef{}) {
+				continue // the client prints it below its cause
+			}
+			if p.Code == code && strings.Contains(p.Message, text) {
+				return nil
+			}
+			break
+		}
+		_ = retry.Pause(r.Ctx, 500*time.Millisecond) // each attempt asks other nodes
+		return fmt.Errorf("the problems are %+v", problems)
+	}))
+	return problems
+}
+
+// restartAfterDiskFault does what systemd does with an instard that exits because its store has stopped.
+func restartAfterDiskFault(r *harness.Replicated, i int) {
+	waittest.Until(r.T, "instard has exited", func() bool { return !r.Nodes[i].Running() })
+	harness.FailOn(r.T, r.Nodes[i].StartAgain(r.Ctx))
+}
+
+// The fault of the leader kills nothing on another node.
+func TestBrokenLeaderKillsNoOtherDatabase(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	harness.SideBySide(t, map[string]func(*harness.Replicated){
+		"its disk hangs": func(r *harness.Replicated) {
+			s := newTroubled(r)
+			disk := harness.DataDisk(r.T, r.Nodes[s.leader])
+			disk.Freeze()
+			s.requireUntouched()
+			disk.Thaw()
+			restartAfterDiskFault(r, s.leader)
+		},
+		"its large packets are dropped": func(r *harness.Replicated) {
+			s := newTroubled(r)
+			harness.FailOn(r.T, r.Hosts.DropLarge(r.Ctx, s.leader+1, 600))
+			_, _ = r.Nodes[s.leader].CLI(r.Ctx, "apply", "-yes", "-timeout", "5s",
+				r.File(r.Ledger("other", 8081, "", ""))) // a large record, which may never be committed
+			s.requireUntouched()
+		},
+	}, harness.MountDataDirs)
+}
+
+func TestVolumeLeavesAFlappingNode(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	harness.SideBySide(t, map[string]func(*harness.Replicated){"flaps": leavesAFlappingNode, "restarts": staysAtRestarts})
+}
+
+func leavesAFlappingNode(r *harness.Replicated) {
+	s := newTroubled(r)
+	r.At = s.leader
+	began := time.Now()
+	hasLeft := func() bool {
+		return r.AwaitVolume("it exists", func(*core.VolumeView) bool { return true }).Volume.Node != r.Names[s.home]
+	}
+	for round := 0; !hasLeft(); round++ {
+		if round == 6 {
+			r.T.Fatal("the volume stays on the node that flaps")
+		}
+		harness.FailOn(r.T, r.Hosts.Isolate(r.Ctx, s.home+1))
+		harness.FailOn(r.T, retry.Pause(r.Ctx, 16*time.Second))
+		harness.FailOn(r.T, r.Hosts.Heal(r.Ctx))
+		harness.FailOn(r.T, retry.Pause(r.Ctx, 6*time.Second))
+	}
+
+	move := r.AwaitMoveFrom(s.home)
+	awaitCause(r, core.ProblemNodeDown, "again and again")
+	lost := s.Judge(move.Failover.Taken)
+	r.T.Logf("it has left after %s; %d writes are lost", move.Ended.Sub(began), len(lost))
+	awaitAbandoned(r, s.home, move, lost)
+}
+
+func staysAtRestarts(r *harness.Replicated) {
+	s := newTroubled(r)
+	r.At = s.leader
+	for range 3 {
+		harness.FailOn(r.T, r.Nodes[s.home].Stop(r.Ctx))
+		harness.FailOn(r.T, retry.Pause(r.Ctx, 11*time.Second))
+		harness.FailOn(r.T, r.Nodes[s.home].StartAgain(r.Ctx))
+		r.AwaitCopies()
+	}
+	s.requireUntouched()
+}
