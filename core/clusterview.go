@@ -65,6 +65,8 @@ type Replica struct {
 	Floating string `json:"floating,omitempty"`
 	// Artifacts are those of which it keeps a verified copy: the first 12 digits of each digest, with spaces between.
 	Artifacts string `json:"artifacts,omitempty"`
+	// Unresolved are the host names of members whose last lookup has failed on it, with spaces between them.
+	Unresolved string `json:"unresolved,omitempty"`
 }
 
 // Holds reports whether the machine has a floating IP.

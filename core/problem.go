@@ -175,6 +175,7 @@ const (
 	ProblemSettingsDiffer  ProblemCode = "settings_differ"
 	ProblemClock           ProblemCode = "clock"
 	ProblemFirewall        ProblemCode = "firewall"
+	ProblemDNS             ProblemCode = "dns"
 	ProblemUnguarded       ProblemCode = "unguarded"
 	ProblemDriver          ProblemCode = "driver"
 	ProblemDiskFull        ProblemCode = "disk_full"

@@ -33,6 +33,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	defer cancel()
 	group.Go(func() { _ = c.serveJoins(ctx) }) // ends with ctx
 	group.Go(func() { c.discoverMembers(ctx) })
+	group.Go(func() { c.keepIPs(ctx) })
 	group.Go(func() {
 		renewal := credentials.Renewal{
 			Addresses: c.hostNames, Sign: c.requestRenewal, Now: c.renewNow, Random: rand.Float64, Logger: c.log,

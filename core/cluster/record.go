@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"net/netip"
 	"os"
 	"path/filepath"
 
@@ -50,6 +51,8 @@ type Record struct {
 	Role   core.Role `json:"role,omitempty"`
 	// Peers has the last known addresses of the members, by name. The store has newer ones once it has caught up.
 	Peers map[string]string `json:"peers,omitempty"`
+	// IPs has the last known IP of each host name among them.
+	IPs map[string]netip.Addr `json:"ips,omitempty"`
 }
 
 // LoadRecord reads the record in a data directory; nil: there is none, so the node is not a member of a cluster.

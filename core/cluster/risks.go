@@ -18,7 +18,8 @@ const (
 )
 
 // risks returns what an operator should know about the cluster, worst first. s.Risks has those of certificateRisks.
-func risks(s *core.ClusterStatus) []core.Risk {
+// hasGuards says whether instances run that their guards kill without a leader.
+func risks(s *core.ClusterStatus, hasGuards bool) []core.Risk {
 	out := []core.Risk{}
 	add := func(code core.ProblemCode, severity core.Severity, node, hint, format string, args ...any) {
 		out = append(out, core.Risk{
@@ -31,8 +32,12 @@ func risks(s *core.ClusterStatus) []core.Risk {
 			add(core.ProblemMember, core.SeverityCritical, s.Node, hint, "%s", message)
 			return out
 		}
+		effect := "running instances keep running"
+		if hasGuards {
+			effect = `services with failover = "auto" stop, and other instances keep running`
+		}
 		add(core.ProblemNoLeader, core.SeverityCritical, "", hint,
-			"%s: no changes and no replacements until there is one; running instances keep running", message)
+			"%s: no changes and no replacements until there is one; %s", message, effect)
 
 		// All members refuse this node, so it knows nothing about them.
 		if own := invalidCertificate(s, s.Node); own != nil {
@@ -40,6 +45,7 @@ func risks(s *core.ClusterStatus) []core.Risk {
 		}
 	}
 	out = append(out, s.Risks...)
+	dnsRisks(s, add)
 	for i := range s.Members {
 		memberRisks(&s.Members[i], s.Leader != "", add)
 	}
@@ -197,10 +203,16 @@ func explainNoLeader(s *core.ClusterStatus) (message, hint string) {
 				"at their cluster addresses (instard check finds missing firewall rules)"
 	}
 	names, do := english.And(missing), english.Plural(len(missing), "does", "do")
-	return fmt.Sprintf("no leader: %d of %d voters must agree, and %s %s not answer", s.Quorum, s.Voters, names, do),
-		fmt.Sprintf("start instard on %s again, or repair the network; only if they are lost for good: instard "+
-			"cluster recover "+
-			`on a remaining node (docs/operation/cluster.md, "When most voters are gone")`, names)
+	message = fmt.Sprintf("no leader: %d of %d voters must agree, and %s %s not answer", s.Quorum, s.Voters, names, do)
+	hint = fmt.Sprintf("start instard on %s again, or repair the network; only if they are lost for good: instard "+
+		`cluster recover on a remaining node (docs/operation/cluster.md, "When most voters are gone")`, names)
+
+	// The name of a lost machine may have gone with it, so the other advice stays.
+	if _, hosts := unresolvedIn(s); len(hosts) > 0 {
+		message += "; DNS does not resolve " + english.And(hosts)
+		hint = dnsHint + ". If that does not help, " + hint
+	}
+	return message, hint
 }
 
 // memberWithLeader returns the report of another member that has a leader, unless this node has found that leader to

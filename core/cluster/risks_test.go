@@ -61,7 +61,7 @@ func TestAdviceWithoutALeader(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var text strings.Builder
 			c.status.Risks = certificateRisks(c.status, nil, "/data", time.Now())
-			for _, r := range risks(c.status) {
+			for _, r := range risks(c.status, false) {
 				text.WriteString(r.Message + " (" + r.Hint + ")\n")
 			}
 			for _, want := range c.want {

@@ -237,6 +237,9 @@ func (c *Cluster) Replica() core.Replica {
 	_, err := c.signer()
 	r.CA = err == nil
 	r.Floating = strings.Join(subnet.Floating(), " ")
+	if c.cfg.Mesh != nil {
+		r.Unresolved = c.unresolvedNames()
+	}
 	if c.cfg.Artifacts != nil {
 		r.SetArtifacts(c.cfg.Artifacts())
 	}

@@ -66,8 +66,17 @@ func (c *Cluster) status(ctx context.Context, asksAll bool) (core.ClusterStatus,
 	seen[c.cfg.Node] = c.cfg.Credentials.Leaf()
 	correctExpiry(&out, seen)
 	out.Risks = slices.Concat(certificateRisks(&out, seen, c.cfg.DataDir, c.now()), authorityRisks(&cluster, c.now()))
-	out.Risks = append(risks(&out), rotationRisks(view, &out, c.now())...)
+	out.Risks = append(risks(&out, out.Leader == "" && hasGuardedInstances(view)), rotationRisks(view, &out, c.now())...)
 	return out, nil
+}
+
+func hasGuardedInstances(r state.Reader) bool {
+	for _, status := range state.InstanceStatuses.All(r) {
+		if status.Guarded && !status.Phase.Over() {
+			return true
+		}
+	}
+	return false
 }
 
 // standaloneStatus returns the status of a node that is not a member of a cluster.

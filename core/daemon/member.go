@@ -79,9 +79,14 @@ func (d *Daemon) openMember(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
-	m.mesh = mesh.New(listener, mesh.Config{
-		Node: d.cfg.Node, Credentials: m.credentials, Resolve: m.resolve, Logger: d.log.Named("mesh"),
-	})
+	config := mesh.Config{
+		Node: d.cfg.Node, Credentials: m.credentials, Resolve: m.resolve, Members: m.registry.Nodes,
+		Logger: d.log.Named("mesh"),
+	}
+	if record != nil {
+		config.IPs = record.IPs
+	}
+	m.mesh = mesh.New(listener, config)
 	m.raft, m.propose = m.mesh.Protocol(mesh.Raft), m.mesh.Protocol(mesh.Propose)
 	d.member, d.mesh = m, m.mesh
 	return nil

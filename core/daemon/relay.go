@@ -32,9 +32,23 @@ func (d *Daemon) startRelay(context.Context) error {
 		Node: d.cfg.Node, Loopback: loopback, Host: host, State: d.state, Open: d.openRelay,
 		Driver:  func() (sdk.Traffic, error) { return d.host.Traffic(plan.Driver, plan.Target) },
 		Targets: func() []core.Target { return d.host.Targets() }, Logger: d.log.Named("relay"),
+		IPs: d.relayIPs,
 	})
 	d.background("relay", d.relay.Run)
 	return nil
+}
+
+// relayIPs returns the IPs that the relay uses instead of host names, so that it needs no DNS. It resolves a name with
+// several IPs itself for as long as that works.
+func (d *Daemon) relayIPs() map[string]string {
+	ips := map[string]string{}
+	for name, host := range d.mesh.Hosts() {
+		hasChoice := host.HasSeveral && host.Failure == nil
+		if host.IP.IsValid() && !hasChoice {
+			ips[name] = host.IP.String()
+		}
+	}
+	return ips
 }
 
 // relayTarget returns the target of the relay.

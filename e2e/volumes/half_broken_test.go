@@ -36,9 +36,6 @@ func newTroubled(r *harness.Replicated) *troubled {
 	return s
 }
 
-// third returns the node that is neither the leader nor the volume's.
-func (s *troubled) third() int { return 3 - s.home - s.leader }
-
 // requireUntouched lets the time of a fence pass. Then the same process must serve, with all its rows.
 func (s *troubled) requireUntouched() {
 	s.T.Helper()
@@ -51,7 +48,7 @@ func (s *troubled) requireUntouched() {
 }
 
 // awaitCause waits until the first problem of the status has a code, and a text in its message.
-func awaitCause(r *harness.Replicated, code core.ProblemCode, text string) (problems []core.Risk) {
+func awaitCause(r *harness.Replicated, code core.ProblemCode, text string) {
 	r.T.Helper()
 	harness.FailOn(r.T, waittest.Poll(r.Ctx, harness.Patience, "the first problem is "+string(code), func() error {
 		page, err := r.Nodes[r.At].API.Problems(r.Ctx, "")
@@ -59,7 +56,7 @@ func awaitCause(r *harness.Replicated, code core.ProblemCode, text string) (prob
 			return err
 		}
 
-		problems = page.Items
+		problems := page.Items
 		for _, p := range problems {
 			if p.CausedBy != (core.ProblemRef{}) {
 				continue // the client prints it below its cause
@@ -72,7 +69,6 @@ func awaitCause(r *harness.Replicated, code core.ProblemCode, text string) (prob
 		_ = retry.Pause(r.Ctx, 500*time.Millisecond) // each attempt asks other nodes
 		return fmt.Errorf("the problems are %+v", problems)
 	}))
-	return problems
 }
 
 // restartAfterDiskFault does what systemd does with an instard that exits because its store has stopped.

@@ -27,10 +27,10 @@ func (c *cluster) interrupt(length time.Duration, nodes ...string) {
 	c.after(6 * time.Second)
 }
 
-func (c *cluster) wantFlapping(node string, want bool) {
+func (c *cluster) wantFlapping(want bool) {
 	c.t.Helper()
-	if s, _ := state.NodeStatuses.Get(c.state.View(), node); s.Flapping != want {
-		c.t.Fatalf("%s has the status %+v", node, s)
+	if s, _ := state.NodeStatuses.Get(c.state.View(), "n2"); s.Flapping != want {
+		c.t.Fatalf("n2 has the status %+v", s)
 	}
 }
 
@@ -49,7 +49,7 @@ func TestFlappingNodeStaysAwayUntilItIsSteady(t *testing.T) {
 		c.want("n2", core.NodeReady)
 		c.interrupt(16*time.Second, "n2")
 		c.want("n2", core.NodeUnreachable)
-		c.wantFlapping("n2", true)
+		c.wantFlapping(true)
 
 		c.lead()
 		c.interrupt(16*time.Second, "n2")
@@ -62,7 +62,7 @@ func TestFlappingNodeStaysAwayUntilItIsSteady(t *testing.T) {
 
 		c.after(5 * time.Second)
 		c.want("n2", core.NodeReady)
-		c.wantFlapping("n2", false)
+		c.wantFlapping(false)
 	})
 }
 
@@ -71,10 +71,10 @@ func TestFlappingNodeThatDiesIsOnlyDown(t *testing.T) {
 		c.interrupt(16*time.Second, "n2")
 		c.beats.away("n2")
 		c.after(30 * time.Second)
-		c.wantFlapping("n2", true)
+		c.wantFlapping(true)
 		c.after(time.Minute)
 		c.want("n2", core.NodeDown)
-		c.wantFlapping("n2", false)
+		c.wantFlapping(false)
 	})
 }
 

@@ -1,6 +1,8 @@
 package relay
 
 import (
+	"cmp"
+	"maps"
 	"net"
 	"reflect"
 	"slices"
@@ -67,6 +69,17 @@ func (r *Relay) noteChanges(changes []state.Change) {
 	}
 }
 
+// updateIPs marks the members as outdated if the IP of a host name has changed.
+func (r *Relay) updateIPs() {
+	if r.cfg.IPs == nil {
+		return
+	}
+
+	ips := r.cfg.IPs()
+	r.outdated.members = r.outdated.members || !maps.Equal(ips, r.ips)
+	r.ips = ips
+}
+
 // hasNewTarget reports whether a target was opened since the last plan, such as the one for links.
 func (r *Relay) hasNewTarget() bool {
 	return !slices.EqualFunc(r.targets, r.cfg.Targets(), func(a, b core.Target) bool {
@@ -127,7 +140,8 @@ func (r *Relay) planMembers(view *state.View) plan.Plan {
 		if node, _ := state.Nodes.Get(view, name); m.State != core.MemberRemoved && name != r.cfg.Node {
 			status, _ := state.NodeStatuses.Get(view, name)
 			p.Members[name] = plan.Member{
-				Relay: relayAddress(&m, &node), Away: status.State == core.NodeUnreachable || status.State == core.NodeDown,
+				Relay: r.relayAddress(&m, &node),
+				Away:  status.State == core.NodeUnreachable || status.State == core.NodeDown,
 			}
 		}
 	}
@@ -136,13 +150,13 @@ func (r *Relay) planMembers(view *state.View) plan.Plan {
 }
 
 // relayAddress has the host that the cluster has accepted for a member. The node itself may advertise a wrong one.
-func relayAddress(m *core.Member, node *core.Node) string {
+func (r *Relay) relayAddress(m *core.Member, node *core.Node) string {
 	host, _, _ := net.SplitHostPort(m.Address)
 	_, port, err := net.SplitHostPort(node.Relay)
 	if host == "" || err != nil {
 		return node.Relay
 	}
-	return net.JoinHostPort(host, port)
+	return net.JoinHostPort(cmp.Or(r.ips[host], host), port)
 }
 
 // planServed returns the ports of an instance to which other members may connect through this node.

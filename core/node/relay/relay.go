@@ -45,7 +45,9 @@ type Config struct {
 	Driver func() (sdk.Traffic, error)
 	// Targets returns the targets of this node. The relay reaches only the instances of routes that they carry.
 	Targets func() []core.Target
-	Logger  hclog.Logger
+	// IPs returns the IPs that replace the host names of members; nil: none.
+	IPs    func() map[string]string
+	Logger hclog.Logger
 }
 
 // Relay configures the relay driver of a node from the state of the cluster. Create one with New and run it with Run.
@@ -57,8 +59,9 @@ type Relay struct {
 	// Used by Run's goroutine only.
 	open       bool
 	outdated   outdated
-	targets    []core.Target // for which the plan was made
-	members    plan.Plan     // the plan without its endpoints
+	ips        map[string]string // with which the plan was made
+	targets    []core.Target     // for which the plan was made
+	members    plan.Plan         // the plan without its endpoints
 	planned    *endpoints
 	planTime   time.Duration // how long the last update of the plan took
 	isAdopted  bool          // the plan has the endpoints and the generation that the driver had
@@ -229,6 +232,9 @@ func (r *Relay) sync(ctx context.Context) error {
 		if err := r.adoptPlan(ctx, driver); err != nil {
 			return err
 		}
+	}
+	if isReadDue {
+		r.updateIPs()
 	}
 	before := r.generation
 	r.planTime = 0

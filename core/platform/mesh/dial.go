@@ -26,7 +26,7 @@ func (m *Mesh) DialAddress(ctx context.Context, address, node, protocol string) 
 	defer cancel()
 	stop := context.AfterFunc(m.ctx, cancel)
 	defer stop()
-	raw, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
+	raw, err := m.connect(ctx, &net.Dialer{}, address)
 	if err != nil {
 		return nil, errUnreachable(node, address, err)
 	}

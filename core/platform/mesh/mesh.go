@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -47,8 +48,13 @@ type Config struct {
 	Credentials Credentials
 	// Resolve returns the address of a node; false: not known.
 	Resolve func(node string) (address string, known bool)
-	Limits  Limits
-	Logger  hclog.Logger
+	// Members returns the names of all members; nil: none are known.
+	Members func() []string
+	// IPs has the last known IP of host names, as Hosts has told it to an earlier process.
+	IPs      map[string]netip.Addr
+	Resolver *net.Resolver // nil: that of the machine
+	Limits   Limits
+	Logger   hclog.Logger
 }
 
 // Mesh is a node's side of the cluster's connections. Make one with New, register protocols and
@@ -62,6 +68,8 @@ type Mesh struct {
 	ctx        context.Context // ends with Close
 	cancel     context.CancelFunc
 	group      sync.WaitGroup
+
+	hosts *hostCache
 
 	mux    *http.ServeMux
 	server *http.Server
@@ -78,10 +86,13 @@ type Mesh struct {
 // New makes a mesh of a listener, which the mesh closes. It accepts connections from Serve on.
 func New(listener net.Listener, cfg Config) *Mesh {
 	cfg.Limits = cfg.Limits.withDefaults()
+	if cfg.Members == nil {
+		cfg.Members = func() []string { return nil }
+	}
 	m := &Mesh{
 		cfg: cfg, log: cfg.Logger, perSubject: ratelimit.New(rate.Every(warnEvery), 1, time.Now),
 		warnings: rate.NewLimiter(100, 1000),
-		listener: listener, mux: http.NewServeMux(),
+		listener: listener, mux: http.NewServeMux(), hosts: newHostCache(cfg.IPs),
 		layers: map[string]*Layer{}, pending: list.New(), conns: map[*Conn]struct{}{}, perPeer: map[string]int{},
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())

@@ -32,10 +32,11 @@ var subjects = []subject{
 
 	// The cluster and its machines.
 	{
-		"raftstore/ core/cluster/ core/deploy/nodes/ core/node/departure/ core/platform/mesh/ core/platform/heartbeat/ " +
+		"raftstore/ core/cluster/ core/deploy/nodes/ core/node/departure/ core/platform/heartbeat/ " +
 			"core/platform/clock/ core/platform/systemd/ cmd/instard/ cmd/instar/internal/cluster/ packaging/",
 		"e2e/cluster",
 	},
+	{"raftstore/giveway core/deploy/nodes/flapping core/platform/mesh/", "e2e/volumes/half_broken* e2e/cluster"},
 	{"core/node/shutdown/", "e2e/cluster/shutdown* e2e/cluster"},
 	{
 		"core/node/settings/ core/platform/nodesettings/ core/daemon/nodeconfig/ cmd/internal/trial/ " +
