@@ -3,8 +3,10 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/datasource"
 	"github.com/hashicorp/terraform-plugin-framework/diag"
@@ -14,6 +16,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/tfsdk"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
+	"github.com/instarhq/instar/cmd/internal/credential"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/sdk/textfile"
@@ -80,24 +83,24 @@ func (instarProvider) Configure(ctx context.Context, req provider.ConfigureReque
 func (m *providerModel) connect() (*client.Client, error) {
 	o := client.Options{
 		Address:  cmp.Or(m.Address.ValueString(), client.Discover(os.Getenv(client.EnvAddress))),
-		Token:    cmp.Or(m.Token.ValueString(), os.Getenv("INSTAR_TOKEN")),
 		CADigest: cmp.Or(m.CADigest.ValueString(), os.Getenv("INSTAR_CA_DIGEST")),
 		Version:  version,
 	}
-	files := map[string]*string{"INSTAR_CERT_FILE": &o.Certificate, "INSTAR_KEY_FILE": &o.Key}
-	if o.Token == "" {
-		files["INSTAR_TOKEN_FILE"] = &o.Token
+	if path := os.Getenv("INSTAR_CA_FILE"); path != "" && o.CADigest == "" {
+		text, err := textfile.Read(path)
+		if err != nil {
+			return nil, fmt.Errorf("INSTAR_CA_FILE: %w", err)
+		}
+		o.CA = string(text)
 	}
-	if o.CADigest == "" {
-		files["INSTAR_CA_FILE"] = &o.CA
+
+	if err := credential.Apply(&o); err != nil && m.Token.IsNull() {
+		return nil, err
 	}
-	for variable, into := range files {
-		if path := os.Getenv(variable); path != "" {
-			text, err := textfile.Read(path)
-			if err != nil {
-				return nil, fmt.Errorf("%s: %w", variable, err)
-			}
-			*into = string(text)
+	if !m.Token.IsNull() {
+		o.Token = strings.TrimSpace(m.Token.ValueString())
+		if o.Token == "" {
+			return nil, errors.New("token is empty. To use the identity of the environment, leave it out, or set it to null")
 		}
 	}
 	return client.Open(o)

@@ -22,10 +22,15 @@ func TestTokenFromAFile(t *testing.T) {
 	if err := os.WriteFile(file, []byte("\xff\xfea\x00b\x00\r\x00\n\x00"), 0o600); err != nil { // from PowerShell
 		t.Fatal(err)
 	}
-	t.Setenv("INSTAR_TOKEN", "")
 	t.Setenv("INSTAR_TOKEN_FILE", file)
-	for token, want := range map[string]string{"": "Bearer ab", "own\n": "Bearer own"} {
-		api, err := (&providerModel{Address: types.StringValue(server.URL), Token: types.StringValue(token)}).connect()
+	address := types.StringValue(server.URL)
+	if _, err := (&providerModel{Address: address, Token: types.StringValue("")}).connect(); err == nil {
+		t.Error("an empty token has given way to that of the environment")
+	}
+	for want, token := range map[string]types.String{
+		"Bearer ab": types.StringNull(), "Bearer own": types.StringValue("own\n"),
+	} {
+		api, err := (&providerModel{Address: address, Token: token}).connect()
 		if err == nil {
 			_, err = api.Service(t.Context(), "web", 0)
 		}

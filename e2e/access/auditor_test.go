@@ -43,7 +43,7 @@ func (s *staff) run(who string, through int, args ...string) (out, note string) 
 	s.Helper()
 	var stderr strings.Builder
 	cmd := exec.CommandContext(s.Context(), s.nodes[through].Binary("instar"), args...)
-	cmd.Env = append(s.nodes[through].Environment(), "INSTAR_TOKEN="+s.tokens[who])
+	cmd.Env = s.nodes[through].EnvironmentWith(s.tokens[who])
 	cmd.Dir, cmd.Stdin, cmd.Stderr = s.dir, strings.NewReader(time.Now().String()), &stderr
 
 	stdout, err := cmd.Output()

@@ -108,7 +108,7 @@ func (s *ensembleSite) as(nameAndFlags string) *ensembleSite {
 
 func (s *ensembleSite) command(line string) *exec.Cmd {
 	cmd := exec.CommandContext(s.ctx, s.Nodes[s.at].Binary("instar"), strings.Fields(line)...)
-	cmd.Env, cmd.Stdin = append(s.Nodes[s.at].Environment(), "INSTAR_TOKEN="+s.token), strings.NewReader("a long value")
+	cmd.Env, cmd.Stdin = s.Nodes[s.at].EnvironmentWith(s.token), strings.NewReader("a long value")
 	return cmd
 }
 

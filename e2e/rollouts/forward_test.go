@@ -29,7 +29,7 @@ func startForwarder(t *testing.T, tr *harness.Trio, at int, token string, args .
 	n := tr.Nodes[at]
 	args = append([]string{"port-forward"}, args...)
 	f := &forwarder{Cmd: exec.CommandContext(t.Context(), n.Binary("instar"), args...)}
-	f.Env = append(n.Environment(), "INSTAR_TOKEN="+token)
+	f.Env = n.EnvironmentWith(token)
 	out, err := f.StdoutPipe()
 	harness.FailOn(t, err)
 	f.Stderr, f.output = f.Stdout, bufio.NewReader(out)

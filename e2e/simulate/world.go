@@ -170,7 +170,7 @@ func (w *world) instar(ctx context.Context, at int, s Step, limit time.Duration)
 	defer cancel()
 	var stdout, stderr strings.Builder
 	command := exec.CommandContext(ctx, w.nodes[at].Binary("instar"), s.Words...)
-	command.Dir, command.Env = w.dir, append(w.nodes[at].Environment(), "INSTAR_TOKEN="+w.tokens[s.Who])
+	command.Dir, command.Env = w.dir, w.nodes[at].EnvironmentWith(w.tokens[s.Who])
 	command.Stdin, command.Stdout, command.Stderr = strings.NewReader(s.Input), &stdout, &stderr
 	if err := command.Run(); command.ProcessState == nil {
 		stderr.WriteString(err.Error())

@@ -59,6 +59,11 @@ func openOne(o Options) (*Client, error) {
 		return nil, err
 	}
 	secure := strings.HasPrefix(e.base, "https://")
+	if !secure && o.Certificate != "" {
+		// A socket would identify the caller by the user of the process, who may have more rights.
+		return nil, core.Errorf(core.CodeInvalid, "a client certificate cannot be used at %s, which has no TLS", o.Address).
+			WithHint("use the https:// address of a node")
+	}
 	if secure {
 		e.transport.TLSClientConfig, err = o.tls()
 		if err != nil {

@@ -287,3 +287,11 @@ func (n *Node) Environment() []string {
 	return append(os.Environ(), client.EnvAddress+"="+n.Address, "DOCKER_HOST="+none, "DOCKER_CONTEXT=",
 		"CONTAINER_HOST="+none)
 }
+
+// EnvironmentWith is Environment with a token. Without one, the client acts as the user of the test.
+func (n *Node) EnvironmentWith(token string) []string {
+	if token == "" {
+		return n.Environment()
+	}
+	return append(n.Environment(), "INSTAR_TOKEN="+token)
+}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/cmd/internal/credential"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/sdk/textfile"
 )
@@ -125,7 +126,7 @@ func (u commands) credentials(c *cli.Context, s *connect.Login) (err error) {
 		s.Token, err = u.signIn(c, s.Options())
 		return err
 	}
-	if c.String("cert") != "" || c.String("key") != "" {
+	if c.IsSet("cert") || c.IsSet("key") {
 		for flag, into := range map[string]*string{"cert": &s.Certificate, "key": &s.Key} {
 			if c.String(flag) == "" {
 				return ui.Usage("-cert and -key need each other")
@@ -143,6 +144,9 @@ func (u commands) credentials(c *cli.Context, s *connect.Login) (err error) {
 		return err
 	}
 	s.Token = strings.TrimSpace(token)
+	if s.Token == "" && c.IsSet("token-file") {
+		return ui.Usage("the token of -token-file is empty")
+	}
 	return nil
 }
 
@@ -164,13 +168,13 @@ func (u commands) readToken(c *cli.Context, needed bool) (string, error) {
 		}
 		return string(data), nil
 	}
-	if token := os.Getenv(connect.EnvToken); token != "" || !needed {
-		return token, nil
+	if token, err := credential.Token(); err != nil || token != "" || !needed {
+		return token, err
 	}
 	f, ok := u.In.(*os.File)
 	if !ok || !u.CanPrompt {
 		return "", ui.Usage("no token was given").
-			WithHint("give -token-file FILE, -token-file - for standard input, or %s", connect.EnvToken)
+			WithHint("give -token-file FILE, -token-file - for standard input, or %s", credential.EnvToken)
 	}
 	data, err := ui.ReadHidden(f, u.Out, "Token: ")
 	if err != nil {

@@ -4,24 +4,22 @@ package connect
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/cmd/internal/credential"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/sdk/textfile"
 )
 
-// The environment variables that say how to reach a cluster, besides client.EnvAddress.
+// The environment variables that say how to reach a cluster, besides client.EnvAddress and those of package credential.
 const (
-	envContext   = "INSTAR_CONTEXT"
-	EnvToken     = "INSTAR_TOKEN"
-	envTokenFile = "INSTAR_TOKEN_FILE"
-	envCAFile    = "INSTAR_CA_FILE"
-	envCADigest  = "INSTAR_CA_DIGEST"
-	envCertFile  = "INSTAR_CERT_FILE"
-	envKeyFile   = "INSTAR_KEY_FILE"
+	envContext  = "INSTAR_CONTEXT"
+	envCAFile   = "INSTAR_CA_FILE"
+	envCADigest = "INSTAR_CA_DIGEST"
 )
 
 // Client makes the client of the daemon that the flags, the environment or the context name.
@@ -68,6 +66,16 @@ func ChosenLogin(c *cli.Context) (Login, error) {
 
 // chosen returns the name of the context to use, or an address.
 func chosen(c *cli.Context) (name string, options client.Options, err error) {
+	// An empty flag comes from an unset variable of a script. It must not select the current context.
+	for _, flag := range []string{"address", "context"} {
+		isGiven := slices.ContainsFunc(c.Lineage(), func(level *cli.Context) bool {
+			return level.Command != nil && level.IsSet(flag)
+		})
+		if isGiven && ui.GlobalFlag(c, flag) == "" {
+			return "", options, ui.Usage("the flag -%s is empty", flag)
+		}
+	}
+
 	if address := ui.GlobalFlag(c, "address"); address != "" {
 		return "", client.Options{Address: address}, nil
 	}
@@ -89,22 +97,15 @@ func chosen(c *cli.Context) (name string, options client.Options, err error) {
 	return "", client.Options{Address: client.Discover("")}, nil
 }
 
-// environment adds the credentials that environment variables name.
+// environment sets the CA and the identity that environment variables name.
 func environment(o *client.Options) error {
-	if token := os.Getenv(EnvToken); token != "" {
-		o.Token = token
-	} else if err := fromFile(envTokenFile, &o.Token); err != nil {
+	if err := fromFile(envCAFile, &o.CA); err != nil {
 		return err
-	}
-	for variable, into := range map[string]*string{envCAFile: &o.CA, envCertFile: &o.Certificate, envKeyFile: &o.Key} {
-		if err := fromFile(variable, into); err != nil {
-			return err
-		}
 	}
 	if digest := os.Getenv(envCADigest); digest != "" {
 		o.CA, o.CADigest = "", digest
 	}
-	return nil
+	return credential.Apply(o)
 }
 
 // fromFile reads the file that a variable names, if it names one.

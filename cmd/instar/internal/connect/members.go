@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/cmd/internal/credential"
 	"github.com/instarhq/instar/core/api/client"
 )
 
@@ -89,7 +90,7 @@ func optionsAt(c *cli.Context, address string) client.Options {
 		return bare
 	}
 
-	if cmp.Or(os.Getenv(EnvToken), os.Getenv(envTokenFile), os.Getenv(envCertFile)) != "" {
+	if credential.IsNamed() {
 		bare.CA = options.CA
 		return bare
 	}
