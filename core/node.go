@@ -35,6 +35,11 @@ type Node struct {
 	Direct DirectNetwork `json:"direct,omitzero"`
 	// Unreached are the nodes whose relay this node cannot reach, with the reason.
 	Unreached map[string]string `json:"unreached,omitempty"`
+	// Unblocked lists those of Unreached for which no firewall is to blame, because the port of their relay accepts
+	// connections at least sometimes. Since level 15.
+	Unblocked []string `json:"unblocked,omitempty"`
+	// Detours has the members to which the direct link has failed for 30 s, while another path works. Since level 15.
+	Detours map[string]Detour `json:"detours,omitempty"`
 	// Scans: a scanner is installed, which makes bills of materials.
 	Scans bool `json:"scans,omitempty"`
 	// VolumeProblems are about the sources of volumes of running instances, sorted by volume.
@@ -52,6 +57,12 @@ type Node struct {
 	// Away is when instard exited and gave its guarded instances FenceAfterAway. The next instard clears it when they
 	// have FenceAfter again. Since level 10.
 	Away time.Time `json:"away,omitzero"`
+}
+
+// Detour is the path on which a node reaches a member instead of the direct link.
+type Detour struct {
+	// Carrier is the member that passes the connections on. Empty: the link itself carries them, in small packets.
+	Carrier string `json:"carrier,omitempty"`
 }
 
 // Shutdown is the planned stop of a node's machine.

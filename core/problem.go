@@ -175,6 +175,7 @@ const (
 	ProblemSettingsDiffer  ProblemCode = "settings_differ"
 	ProblemClock           ProblemCode = "clock"
 	ProblemFirewall        ProblemCode = "firewall"
+	ProblemLink            ProblemCode = "link"
 	ProblemDNS             ProblemCode = "dns"
 	ProblemUnguarded       ProblemCode = "unguarded"
 	ProblemDriver          ProblemCode = "driver"

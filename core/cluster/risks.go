@@ -68,7 +68,11 @@ func memberRisks(m *core.MemberView, hasLeader bool, add addRisk) {
 	if hasLeader {
 		remedy = "start it again; if it is lost: instar cluster remove " + name
 	}
-	remedy += "; if it runs, instard check there prints the rule that its firewall lacks"
+	if hasWorked := m.Voter || m.API != "" || m.Instances > 0; hasWorked {
+		remedy += "; if it runs, check its network"
+	} else {
+		remedy += "; if it runs, instard check there prints the rule that its firewall lacks"
+	}
 	switch {
 	case m.Member.State == core.MemberLeaving:
 		add(core.ProblemMember, core.SeverityNotice, name, "", "%s is leaving: %s", name, m.Member.Reason)

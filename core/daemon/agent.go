@@ -63,6 +63,7 @@ func (d *Daemon) runAgent(ctx context.Context) error {
 		}
 		if d.relay != nil {
 			config.Relays = d.relay
+			config.Paths = d.mesh
 		}
 		a := agent.New(config)
 		d.beats.agent.Store(a)

@@ -208,6 +208,16 @@ func InterruptedAt(r Reader, service string) string {
 	return ""
 }
 
+// HasDetour reports whether one of two members reaches the other only through a third, or only with small packets.
+func HasDetour(r Reader, a, b string) bool {
+	reports := func(from, to string) bool {
+		node, _ := Nodes.Get(r, from)
+		_, has := node.Detours[to]
+		return has
+	}
+	return reports(a, b) || reports(b, a)
+}
+
 // WhyUnavailable says why a node cannot take part in a job; empty: it can. A node that is unreachable counts only if
 // least is NodeUnreachable, and not NodeDown.
 func WhyUnavailable(r Reader, node string, least core.NodeState) string {

@@ -2,6 +2,7 @@ package volumes
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -140,4 +141,73 @@ func staysAtRestarts(r *harness.Replicated) {
 		r.AwaitCopies()
 	}
 	s.requireUntouched()
+}
+
+// One broken link loses nothing and moves no volume, and the status names it.
+func TestBrokenLinkLosesNothing(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	harness.SideBySide(t, map[string]func(*harness.Replicated){
+		"to the leader": outlastsLink("is broken", func(s *troubled) error {
+			return s.Hosts.Part(s.Ctx, s.home+1, s.leader+1)
+		}),
+		"from the leader only": outlastsLink("is broken", func(s *troubled) error {
+			return s.Hosts.Cut(s.Ctx, s.leader+1, s.home+1)
+		}),
+		"with a small MTU": outlastsLink("drops large packets", func(s *troubled) error {
+			return s.Hosts.DropLarge(s.Ctx, s.home+1, 1000)
+		}),
+		"to the copy": movesTheCopy,
+		"with loss":   blamesNoFirewall,
+	})
+}
+
+func outlastsLink(cause string, fault func(*troubled) error) func(*harness.Replicated) {
+	return func(r *harness.Replicated) {
+		s := newTroubled(r)
+		r.At = s.leader
+		harness.FailOn(r.T, fault(s))
+		awaitCause(r, core.ProblemLink, cause)
+		r.AwaitCopies()
+		s.requireUntouched()
+
+		harness.FailOn(r.T, r.Hosts.Heal(r.Ctx))
+		waittest.For(r.T, "no problem of a node is left", func() error {
+			page, err := r.Nodes[r.At].API.Problems(r.Ctx, "")
+			if slices.ContainsFunc(page.Items, func(p core.Risk) bool { return p.Node != "" }) {
+				_ = retry.Pause(r.Ctx, time.Second) // each attempt asks other nodes
+				return fmt.Errorf("the problems are %+v", page.Items)
+			}
+			return err
+		})
+	}
+}
+
+func movesTheCopy(r *harness.Replicated) {
+	s := newTroubled(r)
+	third := 3 - s.home - s.holder
+	r.At = third
+	harness.FailOn(r.T, r.Hosts.Part(r.Ctx, s.home+1, s.holder+1))
+	r.AwaitVolume("the third node has the copy", func(v *core.VolumeView) bool {
+		return len(v.Copies) == 1 && v.Copies[0].Node == r.Names[third] && v.Copies[0].State == core.ReplicaCurrent
+	})
+	awaitCause(r, core.ProblemLink, "is broken")
+	s.requireUntouched()
+}
+
+func blamesNoFirewall(r *harness.Replicated) {
+	s := newTroubled(r)
+	r.At = s.leader
+	harness.FailOn(r.T, r.Hosts.DropShare(r.Ctx, s.home+1, 30))
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); {
+		if status, _ := r.Nodes[r.At].CLI(r.Ctx, "status"); strings.Contains(status, "firewall") {
+			r.T.Fatal(status)
+		}
+		harness.FailOn(r.T, retry.Pause(r.Ctx, time.Second))
+	}
+
+	// So much loss may cause a failover. It must never cause two writers.
+	harness.FailOn(r.T, r.Hosts.Heal(r.Ctx))
+	r.AwaitCopies()
+	r.T.Logf("%d writes are lost", len(s.Judge(time.Time{})))
 }

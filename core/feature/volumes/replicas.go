@@ -108,9 +108,10 @@ func (s *step) followSource(replica *core.VolumeReplica, g *state.Replicated, is
 func (s *step) replaceReplicas(g *state.Replicated, replicas []core.VolumeReplica) {
 	var kept, surplus []core.VolumeReplica
 	var nodes []string
+	poor := poorHolders(s.tx, g.Node)
 	for _, best := range []core.ReplicaState{core.ReplicaCurrent, core.ReplicaBehind, core.ReplicaEmpty} {
 		for _, replica := range replicas {
-			isWanted := len(kept) < g.Copies-1 && !replica.DiskFails
+			isWanted := len(kept) < g.Copies-1 && !replica.DiskFails && !slices.Contains(poor, replica.Node)
 			switch {
 			case replica.State != best:
 				continue
@@ -123,7 +124,10 @@ func (s *step) replaceReplicas(g *state.Replicated, replicas []core.VolumeReplic
 		}
 	}
 	for len(kept) < g.Copies-1 {
-		node, err := planning.Move{Service: g.Service, From: g.Node, Except: nodes}.Target(s.tx)
+		node, err := planning.Move{Service: g.Service, From: g.Node, Except: slices.Concat(nodes, poor)}.Target(s.tx)
+		if err != nil && len(nodes) < g.Copies-1 { // a poor holder is better than none
+			node, err = planning.Move{Service: g.Service, From: g.Node, Except: nodes}.Target(s.tx)
+		}
 		if err != nil {
 			return // the status says why
 		}
@@ -141,6 +145,17 @@ func (s *step) replaceReplicas(g *state.Replicated, replicas []core.VolumeReplic
 	for i := range surplus {
 		s.deleteReplica(&surplus[i])
 	}
+}
+
+// poorHolders returns the nodes that should hold a copy only if no other can: its syncs would load a third node, and
+// end with it.
+func poorHolders(r state.Reader, source string) (nodes []string) {
+	for name := range state.Nodes.All(r) {
+		if state.HasDetour(r, name, source) {
+			nodes = append(nodes, name)
+		}
+	}
+	return nodes
 }
 
 // dropReplicas deletes the copies of a service that declares none. While the node of the volumes is silent they stay,

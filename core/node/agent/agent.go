@@ -58,6 +58,7 @@ type Config struct {
 	// Relays returns the addresses at which this node's data planes reach instances of other nodes. nil: the node is
 	// standalone.
 	Relays Relays
+	Paths  Paths // nil: the node is standalone
 	Links  Links // addresses of the links to other services
 	// Scans reports whether a scanner is installed on this node.
 	Scans   func() bool
@@ -194,6 +195,10 @@ func (a *Agent) followChanges(ctx context.Context, watch *state.Watch, sourcesCh
 	if a.cfg.Relays != nil {
 		moved = a.cfg.Relays.Changed()
 	}
+	var paths <-chan struct{}
+	if a.cfg.Paths != nil {
+		paths = a.cfg.Paths.PathsChanged()
+	}
 	resync := time.NewTicker(resyncEvery)
 	defer resync.Stop()
 	subnets := time.NewTicker(subnetsEvery)
@@ -213,6 +218,8 @@ func (a *Agent) followChanges(ctx context.Context, watch *state.Watch, sourcesCh
 		case <-sourcesChanged:
 			a.publishNode(a.cfg.Host.Targets())
 		case <-a.blocked.changed:
+			a.publishNode(a.cfg.Host.Targets())
+		case <-paths:
 			a.publishNode(a.cfg.Host.Targets())
 		case <-moved:
 			a.publishNode(a.cfg.Host.Targets())

@@ -43,6 +43,7 @@ func (a *Agent) publishNode(targets []core.Target) {
 		for peer, reason := range node.Unreached {
 			node.Unreached[peer] = cause.Keep(before.Unreached[peer], reason)
 		}
+		a.addPaths(&node)
 	}
 	write := func(tx *state.Tx) {
 		stored, _ := state.Nodes.Get(tx, node.Name)

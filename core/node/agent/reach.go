@@ -30,6 +30,8 @@ type Relays interface {
 	Loopback() string
 	Address() string
 	Unreached() map[string]string
+	// IsBlocked reports whether the port of a node's relay accepts no connections at all, as behind a firewall.
+	IsBlocked(node string) bool
 }
 
 // reached is a route with the addresses for this node.

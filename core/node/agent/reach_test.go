@@ -46,6 +46,7 @@ func (r *relays) Loopback() string         { return "lo" }
 func (r *relays) Address() string          { return r.address }
 
 func (r *relays) Unreached() map[string]string { return nil }
+func (r *relays) IsBlocked(string) bool        { return false }
 
 func (r *relays) TakeMoved() []string {
 	r.mu.Lock()

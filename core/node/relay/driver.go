@@ -79,12 +79,13 @@ func (r *Relay) observe(ctx context.Context, driver sdk.Traffic) (sdk.Observatio
 type reading struct {
 	address   string
 	unreached map[string]string
+	unblocked map[string]bool
 	endpoints map[string]localEndpoint // the zero value: removed
 	isPart    bool                     // other endpoints have not changed
 }
 
 func (r *Relay) parse(seen *sdk.Observation) reading {
-	out := reading{endpoints: map[string]localEndpoint{}}
+	out := reading{endpoints: map[string]localEndpoint{}, unblocked: map[string]bool{}}
 	for _, pool := range seen.Pools {
 		out.isPart = out.isPart || pool.Revision == plan.PoolChanged
 		for _, e := range pool.Endpoints {
@@ -93,6 +94,7 @@ func (r *Relay) parse(seen *sdk.Observation) reading {
 					out.unreached = map[string]string{}
 				}
 				out.unreached[node] = e.Reason
+				out.unblocked[node] = e.Address == plan.PortAnswers
 			} else if e.ID != plan.Inlet {
 				out.endpoints[e.ID] = localEndpoint{e.Address, e.State == sdk.EndpointUp}
 			} else if _, port, err := net.SplitHostPort(e.Address); err == nil {
@@ -112,7 +114,9 @@ func (r *Relay) readEndpoints(ctx context.Context, driver sdk.Traffic) error {
 	now := r.parse(&seen)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.storeEndpoints(&now) || r.failure != nil || r.address != now.address || !maps.Equal(now.unreached, r.unreached) {
+	areSame := maps.Equal(now.unreached, r.unreached) && maps.Equal(now.unblocked, r.unblocked)
+	if r.storeEndpoints(&now) || r.failure != nil || r.address != now.address || !areSame {
+		r.unblocked = now.unblocked
 		r.address, r.unreached, r.failure = now.address, now.unreached, nil
 		r.notify()
 	}

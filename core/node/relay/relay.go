@@ -78,6 +78,7 @@ type Relay struct {
 	endpoints    map[string]localEndpoint // by the id of the plan's endpoint
 	moved        map[string]struct{}      // instances whose endpoints have changed since TakeMoved
 	unreached    map[string]string        // by node: why its relay is not reached
+	unblocked    map[string]bool          // those of them whose port accepts connections
 	failure      error                    // why the plan is not in effect
 	failingSince time.Time                // when the first of the current failures happened
 	askedAt      time.Time                // of the oldest call that the driver has not answered well; zero: none
@@ -127,6 +128,13 @@ func (r *Relay) Unreached() map[string]string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return maps.Clone(r.unreached)
+}
+
+// IsBlocked reports whether an unreached node accepts no connections at the port of its relay.
+func (r *Relay) IsBlocked(node string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return !r.unblocked[node]
 }
 
 // Run applies changes of the state to the driver until ctx ends. The driver continues to relay after that.

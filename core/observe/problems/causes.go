@@ -132,6 +132,8 @@ func (c causes) follows(r, ofNode *core.Risk) bool {
 		return c.followsLossOf(r, ofNode.Node)
 	case core.ProblemFirewall:
 		return r.Code == core.ProblemInstanceUnreachable && c.needs(r.Service, ofNode.Node)
+	case core.ProblemLink:
+		return c.followsLink(r, ofNode.Node) || c.followsLink(r, ofNode.Subject)
 	case core.ProblemNodeCertificate:
 		return ofNode.Subject == inTraffic && r.Code == core.ProblemInstanceUnreachable && c.needs(r.Service, ofNode.Node)
 	case core.ProblemDiskFull:
@@ -139,6 +141,15 @@ func (c causes) follows(r, ofNode *core.Risk) bool {
 		return r.Subject == ofNode.Node && replica.DiskFails
 	case core.ProblemNodeDrained:
 		return r.Code == core.ProblemWaitsForNode && state.InterruptedAt(c.view, r.Service) == ofNode.Node
+	}
+	return false
+}
+
+// followsLink reports whether a problem follows from a link that does not work, and has a node at one end.
+func (c causes) followsLink(r *core.Risk, end string) bool {
+	switch r.Code {
+	case core.ProblemInstanceUnreachable, core.ProblemRequestsFail, core.ProblemRouteFails, core.ProblemCopyMissing:
+		return end != "" && c.needs(r.Service, end)
 	}
 	return false
 }

@@ -138,7 +138,7 @@ func (h *health) unhealthyRisk(v *state.View, inst *state.UnwellInstance) (r cor
 	case reported.Unreached:
 		r = h.unreachedRisk(v, inst)
 	case reported.Healthy:
-		r = h.risk(core.ProblemInstanceUnreachable, relayHint(inst.Node, inst.Status.Unhealthy),
+		r = h.risk(core.ProblemInstanceUnreachable, relayHint(v, inst.Node),
 			"requests do not reach node "+inst.Node)
 	case reported.Phase == core.InstanceCreating:
 		r = h.risk(core.ProblemUnhealthy, "if this lasts, correct the cause on "+inst.Node, "an instance has not started")

@@ -2,7 +2,6 @@ package problems
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -10,7 +9,6 @@ import (
 	"github.com/instarhq/instar/core/observe/hosts"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/targets"
-	"github.com/instarhq/instar/plugins/traffic/relay/plan"
 )
 
 // minAvailablePercent is the share of a machine's memory below which the kernel will soon kill processes.
@@ -41,39 +39,15 @@ func isAnswering(v *state.View, node string) bool {
 	return state.WhyUnavailable(v, node, core.NodeUnreachable) == ""
 }
 
-// nodeRisks returns the problems that nodes have reported of their drivers, their network and their machines.
-func nodeRisks(v *state.View) (out []core.Risk) {
-	callers, reasons := map[string][]string{}, map[string]string{} // by the node that is not reached
+// nodeRisks returns the problems that nodes have reported of their network, their drivers and their machines.
+func nodeRisks(v *state.View) []core.Risk {
+	out := slices.Concat(linkRisks(v), relayRisks(v))
 	for name, node := range state.Nodes.All(v) {
-		if !isAnswering(v, name) {
-			continue
-		}
-		out = slices.Concat(out, driverRisks(&node), machineRisks(v, name))
-		for other, reason := range node.Unreached {
-			if isAnswering(v, other) {
-				callers[other], reasons[other] = append(callers[other], name), reason
-			}
+		if isAnswering(v, name) {
+			out = slices.Concat(out, driverRisks(&node), machineRisks(v, name))
 		}
 	}
-	var firewalls []core.Risk // first, because they also make the relays of other nodes unhealthy
-	for _, name := range slices.Sorted(maps.Keys(callers)) {
-		r := nodeRisk(name, core.ProblemFirewall, core.SeverityWarning, relayHint(name, reasons[name]),
-			"requests from %s do not reach the instances on %s", listSome(callers[name]), name)
-		r.Cause = &core.Failure{Message: reasons[name]}
-		if plan.IsCertificateRefused(reasons[name]) {
-			r.Code, r.Subject = core.ProblemNodeCertificate, inTraffic
-		}
-		firewalls = append(firewalls, r)
-	}
-	return append(firewalls, out...)
-}
-
-// relayHint says what to do about the reason for which other nodes do not reach the relay of a node.
-func relayHint(node, reason string) string {
-	if plan.IsCertificateRefused(reason) {
-		return "check the clocks of these machines; `instar cluster status` names a member whose certificate is not valid"
-	}
-	return "`instard check` on " + node + " prints the rule that its firewall lacks"
+	return out
 }
 
 func driverRisks(node *core.Node) (out []core.Risk) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"net"
 	"sync"
 )
 
@@ -14,6 +15,8 @@ const (
 	RPC     = "instar-rpc/1"
 	Volume  = "instar-volume/1"
 	Join    = "instar-join/1"
+
+	detour = "instar-detour/1" // carries one of the others to a third member
 )
 
 // Peer is the other end of a connection.
@@ -42,6 +45,7 @@ type Conn struct {
 	mesh     *Mesh
 	state    tls.ConnectionState
 	incoming bool
+	path     path // of an outgoing connection
 	once     sync.Once
 }
 
@@ -63,6 +67,32 @@ func (c *Conn) Close() error {
 func (c *Conn) closeNow() {
 	c.untrack()
 	_ = c.NetConn().Close() // the user of the connection gets the error
+}
+
+// abort is closeNow, and also drops the data that was not sent yet.
+func (c *Conn) abort() {
+	discardOnClose(socketOf(c))
+	c.closeNow()
+}
+
+// closeUnused ends a connection that has only tested a path. A reset could overtake the end of the handshake, and the
+// peer would warn of it.
+func (c *Conn) closeUnused() {
+	if tcp, ok := socketOf(c).(*net.TCPConn); ok {
+		_ = tcp.SetLinger(-1) // fails only on a closed connection
+	}
+	c.closeNow()
+}
+
+// socketOf returns the connection below all layers of TLS.
+func socketOf(c net.Conn) net.Conn {
+	for {
+		layer, ok := c.(interface{ NetConn() net.Conn })
+		if !ok {
+			return c
+		}
+		c = layer.NetConn()
+	}
 }
 
 // track counts a connection, and has Recheck verify it; the lock is held.

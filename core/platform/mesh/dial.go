@@ -9,49 +9,115 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// Dial connects to a node for a protocol. The caller closes the connection. The mesh closes it when the peer's
-// certificate is revoked, and at Close.
+// Dial connects to a node for a protocol, on any path that works. The caller closes the connection. The mesh closes it
+// when the peer's certificate is revoked, when its path is dead, and at Close.
 func (m *Mesh) Dial(ctx context.Context, node, protocol string) (*Conn, error) {
-	address, known := m.cfg.Resolve(node)
-	if !known {
-		return nil, core.Errorf(core.CodeUnavailable, "the address of node %q is not known here", node).
-			WithObject(core.KindMember, node)
+	address, err := m.addressOf(node)
+	if err != nil {
+		return nil, err
 	}
-	return m.DialAddress(ctx, address, node, protocol)
+	if node == m.cfg.Node || protocol == Join {
+		return m.DialAddress(ctx, address, node, protocol)
+	}
+
+	r := race{mesh: m, node: node, protocol: protocol}
+	return r.run(ctx)
 }
 
-// DialAddress is Dial for a node at a given address. An empty name accepts any member.
+// DialAddress connects to a node at a given address, and only directly. An empty name accepts any member.
 func (m *Mesh) DialAddress(ctx context.Context, address, node, protocol string) (*Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, m.cfg.Limits.Handshake)
+	ctx, cancel := m.limitDial(ctx)
 	defer cancel()
-	stop := context.AfterFunc(m.ctx, cancel)
-	defer stop()
-	raw, err := m.connect(ctx, &net.Dialer{}, address)
+	raw, err := m.connect(ctx, newDialer(direct), address)
 	if err != nil {
 		return nil, errUnreachable(node, address, err)
 	}
+
+	c, err := m.secure(ctx, raw, direct, node, protocol)
+	if err != nil {
+		return nil, errUnreachable(node, address, err)
+	}
+	return c, nil
+}
+
+// limitDial returns a context that ends after the time for a handshake, and with the mesh.
+func (m *Mesh) limitDial(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(ctx, m.cfg.Limits.Handshake)
+	stop := context.AfterFunc(m.ctx, cancel)
+	return ctx, func() {
+		stop()
+		cancel()
+	}
+}
+
+func (m *Mesh) addressOf(node string) (string, error) {
+	address, known := m.cfg.Resolve(node)
+	if !known {
+		return "", core.Errorf(core.CodeUnavailable, "the address of node %q is not known here", node).
+			WithObject(core.KindMember, node)
+	}
+	return address, nil
+}
+
+// dialPath connects to a node on one path. It calls connected when the first machine of the path has accepted.
+func (m *Mesh) dialPath(ctx context.Context, p path, node, protocol string, connected func()) (*Conn, error) {
+	address, err := m.addressOf(node)
+	if err != nil {
+		return nil, err
+	}
+
+	var raw net.Conn
+	if p.carrier == "" {
+		raw, err = m.connect(ctx, newDialer(p), address)
+	} else {
+		raw, err = m.openDetour(ctx, p.carrier, node, protocol, connected)
+	}
+	if err != nil {
+		return nil, errUnreachable(node, address, err)
+	}
+	connected()
+
+	c, err := m.secure(ctx, raw, p, node, protocol)
+	if err != nil {
+		return nil, errUnreachable(node, address, err)
+	}
+	return c, nil
+}
+
+// secure makes the handshake on a new connection, and tracks the result. After an error it closes the connection.
+func (m *Mesh) secure(ctx context.Context, raw net.Conn, p path, node, protocol string) (*Conn, error) {
+	tuneOutgoing(socketOf(raw), protocol)
 	c, err := m.clientHandshake(ctx, raw, node, protocol)
 	if err != nil {
 		_ = raw.Close()
-		return nil, errUnreachable(node, address, err)
+		return nil, err
 	}
+	c.path = p
+
 	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.closed {
-		_ = raw.Close()
-		return nil, errUnreachable(node, address, net.ErrClosed)
+	isClosed := m.closed
+	if !isClosed {
+		m.track(c)
 	}
-	m.track(c)
+	m.mu.Unlock()
+	if isClosed {
+		_ = raw.Close()
+		return nil, net.ErrClosed
+	}
 	return c, nil
+}
+
+// tuneOutgoing sets the options that a protocol needs on its socket.
+func tuneOutgoing(socket net.Conn, protocol string) {
+	detectDeadPeer(socket)
+	allowBusyPeer(socket, protocol)
+	if protocol == RPC || protocol == Propose {
+		discardOnClose(socket)
+	}
 }
 
 // clientHandshake verifies that the other end is the node that the caller means, and speaks the protocol.
 func (m *Mesh) clientHandshake(ctx context.Context, raw net.Conn, node, protocol string) (*Conn, error) {
-	detectDeadPeer(raw)
-	allowBusyPeer(raw, protocol)
-	if protocol == RPC || protocol == Propose {
-		discardOnClose(raw)
-	}
 	conn := tls.Client(raw, m.cfg.Credentials.Client(node, protocol))
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return nil, err

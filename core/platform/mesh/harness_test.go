@@ -8,8 +8,10 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"errors"
+	"maps"
 	"math/big"
 	"net"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -144,6 +146,14 @@ type network struct {
 	t  *testing.T
 	mu sync.Mutex
 	at map[string]string
+	// misleads gives a node a wrong address of another one. With it, the nodes also know each other as members.
+	misleads func(from, to string) (address string, isWrong bool)
+}
+
+func (n *network) members() []string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Collect(maps.Keys(n.at))
 }
 
 func (n *network) resolve(node string) (string, bool) {
@@ -160,9 +170,17 @@ func (n *network) start(node string, c mesh.Credentials, limits mesh.Limits, reg
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	m := mesh.New(l, mesh.Config{
-		Node: node, Credentials: c, Resolve: n.resolve, Limits: limits, Logger: hclog.NewNullLogger(),
-	})
+	config := mesh.Config{Node: node, Credentials: c, Resolve: n.resolve, Limits: limits, Logger: hclog.NewNullLogger()}
+	if n.misleads != nil {
+		config.Members = n.members
+		config.Resolve = func(other string) (string, bool) {
+			if address, isWrong := n.misleads(node, other); isWrong {
+				return address, true
+			}
+			return n.resolve(other)
+		}
+	}
+	m := mesh.New(l, config)
 	if register != nil {
 		register(m)
 	}

@@ -40,6 +40,8 @@ type Limits struct {
 	ConnsPerPeer int           // incoming connections of one node; default 512
 	JoiningConns int           // incoming connections of machines that join, which have no certificate; default 32
 	Queue        int           // accepted connections that wait for a protocol's handler; default 64
+	// Settle is how long a link must fail before Detours has it, and work before it is used again; default 30s.
+	Settle time.Duration
 }
 
 // Config is what a mesh needs.
@@ -48,7 +50,7 @@ type Config struct {
 	Credentials Credentials
 	// Resolve returns the address of a node; false: not known.
 	Resolve func(node string) (address string, known bool)
-	// Members returns the names of all members; nil: none are known.
+	// Members returns the names of all members, in a new slice; nil: none are known.
 	Members func() []string
 	// IPs has the last known IP of host names, as Hosts has told it to an earlier process.
 	IPs      map[string]netip.Addr
@@ -69,7 +71,8 @@ type Mesh struct {
 	cancel     context.CancelFunc
 	group      sync.WaitGroup
 
-	hosts *hostCache
+	hosts        *hostCache
+	pathsChanged chan struct{}
 
 	mux    *http.ServeMux
 	server *http.Server
@@ -80,7 +83,8 @@ type Mesh struct {
 	layers  map[string]*Layer
 	pending *list.List // of newcomer, oldest first
 	conns   map[*Conn]struct{}
-	perPeer map[string]int // incoming connections by node
+	perPeer map[string]int    // incoming connections by node
+	routes  map[string]*route // by node
 }
 
 // New makes a mesh of a listener, which the mesh closes. It accepts connections from Serve on.
@@ -94,6 +98,7 @@ func New(listener net.Listener, cfg Config) *Mesh {
 		warnings: rate.NewLimiter(100, 1000),
 		listener: listener, mux: http.NewServeMux(), hosts: newHostCache(cfg.IPs),
 		layers: map[string]*Layer{}, pending: list.New(), conns: map[*Conn]struct{}{}, perPeer: map[string]int{},
+		routes: map[string]*route{}, pathsChanged: make(chan struct{}, 1),
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.server, m.client = m.newServer(), m.newClient()
@@ -103,6 +108,9 @@ func New(listener net.Listener, cfg Config) *Mesh {
 func (l Limits) withDefaults() Limits {
 	if l.Handshake == 0 {
 		l.Handshake = 5 * time.Second
+	}
+	if l.Settle == 0 {
+		l.Settle = 30 * time.Second
 	}
 	for limit, value := range map[*int]int{&l.Pending: 256, &l.ConnsPerPeer: 512, &l.JoiningConns: 32, &l.Queue: 64} {
 		if *limit == 0 {
@@ -122,6 +130,9 @@ func (m *Mesh) Node() string { return m.cfg.Node }
 func (m *Mesh) Serve() error {
 	rpc := m.Protocol(RPC)
 	m.group.Go(func() { _ = m.server.Serve(rpc) }) // ends when Close stops the layer
+	detours := m.Protocol(detour)
+	m.group.Go(func() { m.serveDetours(detours) })
+	m.group.Go(m.watchStalls)
 	pause := retry.Backoff{First: 5 * time.Millisecond, Most: time.Second}
 	for {
 		conn, err := m.listener.Accept()

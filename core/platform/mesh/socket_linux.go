@@ -2,6 +2,7 @@ package mesh
 
 import (
 	"net"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -41,4 +42,39 @@ func limitUnacknowledged(tcp *net.TCPConn, limit time.Duration) {
 	_ = raw.Control(func(fd uintptr) {
 		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(limit.Milliseconds()))
 	})
+}
+
+// narrowSegment is the size of TCP segments that every link of the internet must carry.
+const narrowSegment = 536
+
+// newDialer returns the dialer of a path without a carrier. The first packet tells the peer the size of segments, so a
+// narrow path has small packets in both directions.
+func newDialer(p path) *net.Dialer {
+	if !p.isNarrow {
+		return &net.Dialer{}
+	}
+	return &net.Dialer{Control: func(_, _ string, raw syscall.RawConn) error {
+		return raw.Control(func(fd uintptr) {
+			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG, narrowSegment) // else it is a direct path
+		})
+	}}
+}
+
+// isStalled reports whether the kernel has sent data again after a timeout, and still has no acknowledgement. A peer
+// that is only busy does not cause that, because its kernel acknowledges.
+func isStalled(c net.Conn) (stalled bool) {
+	tcp, ok := c.(*net.TCPConn)
+	if !ok {
+		return false
+	}
+	raw, err := tcp.SyscallConn()
+	if err != nil {
+		return false
+	}
+
+	_ = raw.Control(func(fd uintptr) { // fails only on a closed connection
+		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+		stalled = err == nil && info.Retransmits > 0
+	})
+	return stalled
 }

@@ -18,3 +18,9 @@ func detectDeadPeer(c net.Conn) {
 
 // allowBusyPeer does nothing: only Linux limits how long a peer may stop reading.
 func allowBusyPeer(net.Conn, string) {}
+
+// newDialer returns the same dialer for all paths: only Linux has narrow ones.
+func newDialer(path) *net.Dialer { return &net.Dialer{} }
+
+// isStalled reports false: only Linux tells of data without an acknowledgement.
+func isStalled(net.Conn) bool { return false }

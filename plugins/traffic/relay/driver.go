@@ -254,9 +254,11 @@ func (d *Driver) Observe(_ context.Context, route string) (sdk.Observation, erro
 		Revision: plan.PoolMembers, Endpoints: []sdk.EndpointObservation{{ID: plan.Inlet, Address: report.Listen}},
 	}
 	for _, node := range slices.Sorted(maps.Keys(report.Unreached)) {
-		members.Endpoints = append(members.Endpoints, sdk.EndpointObservation{
-			ID: plan.UnreachedID(node), State: sdk.EndpointDown, Reason: report.Unreached[node],
-		})
+		e := sdk.EndpointObservation{ID: plan.UnreachedID(node), State: sdk.EndpointDown, Reason: report.Unreached[node]}
+		if slices.Contains(report.Unblocked, node) {
+			e.Address = plan.PortAnswers
+		}
+		members.Endpoints = append(members.Endpoints, e)
 	}
 	return sdk.Observation{
 		Route: route, Generation: report.Generation, Listening: report.Listen != "", Held: 0,

@@ -20,6 +20,10 @@ const unreachedPrefix = "unreached/"
 // UnreachedID is the id of the endpoint whose reason says why a node's relay is unreachable.
 func UnreachedID(node string) string { return unreachedPrefix + node }
 
+// PortAnswers is the address of an UnreachedID whose port accepts connections at least sometimes, so that no firewall
+// is to blame.
+const PortAnswers = "answers"
+
 // ParseUnreached returns the node of an UnreachedID.
 func ParseUnreached(id string) (node string, ok bool) { return strings.CutPrefix(id, unreachedPrefix) }
 

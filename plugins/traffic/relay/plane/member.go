@@ -30,6 +30,9 @@ const (
 	maxSpares = 64
 	// maxCuts is how many new connections in a row may be closed without an answer before that is an error.
 	maxCuts = 3
+	// blockedAfter is how many attempts in a row must get no TCP connection before a port that has worked counts as
+	// blocked. With packet loss, or with a relay that hangs, some attempts get one.
+	blockedAfter = 5
 )
 
 // errRefused means that the instance refused the connection or does not exist. The relay itself is reachable.
@@ -54,6 +57,9 @@ type member struct {
 	watchConn net.Conn        // receives updates; nil while not connected
 	spares    []spare
 	filling   bool // a goroutine opens spares
+
+	hasConnected bool // the port has accepted a connection
+	unconnected  int  // attempts since it last did
 
 	urgent  map[string]bool // see setUrgent
 	heard   time.Time       // of the last update
@@ -264,6 +270,7 @@ func (m *member) dial(ctx context.Context) (*wire, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	raw, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
+	m.countAttempt(err == nil)
 	if err != nil {
 		return nil, err
 	}
@@ -274,6 +281,23 @@ func (m *member) dial(ctx context.Context) (*wire, error) {
 		return nil, err
 	}
 	return newWire(conn), nil
+}
+
+func (m *member) countAttempt(isConnected bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.unconnected++
+	if isConnected {
+		m.hasConnected = true
+		m.unconnected = 0
+	}
+}
+
+// isBlocked reports whether the port of the relay behaves as it does behind a firewall.
+func (m *member) isBlocked() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return !m.hasConnected || m.unconnected >= blockedAfter
 }
 
 // isCut reports whether a connection was closed before the answer. A relay that hands over to a new process closes idle

@@ -23,8 +23,11 @@ type Report struct {
 	Reaches    []Reached `json:"reaches"`
 	Problems   []string  `json:"problems"`
 	Conns      int       `json:"conns"`
-	// Unreached has the nodes whose relay is unreachable, with the reason. Problems has them, too.
+	// Unreached has the nodes whose relay is unreachable, with the reason. They are not among the Problems, because
+	// this relay works, and only instard knows whether they are still members.
 	Unreached map[string]string `json:"unreached,omitempty"`
+	// Unblocked lists those of them whose port accepts connections at least sometimes.
+	Unblocked []string `json:"unblocked,omitempty"`
 	// Cursor asks for what has changed after this report. If IsPart, Reaches has only that, and removed outlets have no
 	// address.
 	Cursor string `json:"cursor,omitempty"`
@@ -43,7 +46,7 @@ type Reached struct {
 // the cluster knows that by then.
 const reportAfter = 6 * time.Second
 
-// unreachable explains why a relay is unreachable, and what to do.
+// unreachable explains why a relay is unreachable.
 func unreachable(node, address string, why error) string {
 	if address == "" {
 		return fmt.Sprintf("the node has no relay; upgrade instard on %s, or see instar node show %s", node, node)
@@ -62,9 +65,7 @@ func unreachable(node, address string, why error) string {
 		}
 		why = operation.Err // the message has the address already
 	}
-	_, port, _ := net.SplitHostPort(address)
-	return fmt.Sprintf("its relay at %s: %v; allow all members to connect to TCP port %s of %s (instard check there "+
-		"prints the rule)", address, why, port, node)
+	return fmt.Sprintf("its relay at %s: %v", address, why)
 }
 
 // report collects the state of all members, and of the outlets unless the call is brief.
@@ -91,8 +92,9 @@ func (r *Relay) report(c call) (out Report) {
 			out.Unreached = map[string]string{}
 		}
 		out.Unreached[node] = unreachable(node, address, why)
-		out.Problems = append(out.Problems,
-			fmt.Sprintf("the instances of node %s are unreachable: %s", node, out.Unreached[node]))
+		if !m.isBlocked() {
+			out.Unblocked = append(out.Unblocked, node)
+		}
 	}
 	slices.Sort(out.Problems)
 	return out
