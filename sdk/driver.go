@@ -80,6 +80,7 @@ const (
 	CapTCP           Capability = "tcp"       // traffic: TCP listeners
 	CapTLS           Capability = "tls"       // traffic: terminates TLS
 	CapLatencies     Capability = "latencies" // traffic: the driver is a LatencyCounter
+	CapOutcomes      Capability = "outcomes"  // traffic: observations have Outcomes
 	CapSticky        Capability = "sticky"    // traffic: Route.Sticky works
 	CapPrefer        Capability = "prefer"    // traffic: Pool.Preferred works
 	CapWrite         Capability = "write"     // metrics: the driver is a MetricsWriter

@@ -133,6 +133,9 @@ type Observation struct {
 	// Unserved counts the requests, or TCP connections, that the data plane has failed without counting them at an
 	// endpoint, for example because the route has none. It may start again at 0.
 	Unserved uint64
+	// Outcomes counts the requests that no endpoint counts: those that the data plane has answered itself, and those
+	// that wait for an endpoint. Its Failed equals Unserved. It may start again at 0. Only with CapOutcomes.
+	Outcomes *Outcomes
 }
 
 // PoolObservation is the state of one pool in the data plane.
@@ -156,6 +159,9 @@ type EndpointObservation struct {
 	// Reason says, for people, why requests to this endpoint fail, for example because of a malformed answer. It is
 	// empty if they do not fail or the reason is unknown.
 	Reason string
+	// Outcomes counts all requests that the endpoint has got, also the open ones. Only with CapOutcomes; without
+	// it, instar cannot tell a release that hangs from one without clients.
+	Outcomes *Outcomes
 }
 
 // Latency summarises about the last minute. It is the time from a request's first byte to the first byte of its answer.

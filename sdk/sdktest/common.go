@@ -185,7 +185,7 @@ var (
 		},
 		sdk.KindTraffic: {
 			sdk.CapTargetRemoval, sdk.CapHold, sdk.CapHTTP, sdk.CapTCP, sdk.CapTLS, sdk.CapTLSChallenge,
-			sdk.CapLatencies, sdk.CapSticky, sdk.CapRouteCheck, sdk.CapPrefer,
+			sdk.CapLatencies, sdk.CapOutcomes, sdk.CapSticky, sdk.CapRouteCheck, sdk.CapPrefer,
 			sdk.CapWildcardHosts, sdk.CapAllow, sdk.CapRateLimit, sdk.CapRedirect, sdk.CapExactRedirect,
 			sdk.CapMaintenance, sdk.CapBasicAuth,
 			sdk.CapForwardAuth, sdk.CapStripPrefix, sdk.CapHeaders, sdk.CapCompress, sdk.CapPages, sdk.CapProxyProtocol,

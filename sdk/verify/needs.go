@@ -86,6 +86,10 @@ var needs = []need{
 	{sdk.KindTraffic, "-data-plane", "requests through the routes", sdk.CapTCP, "stream/tcp"},
 	{sdk.KindTraffic, "-data-plane", "requests through the routes", sdk.CapHold, "hold/release hold/limit hold/timeout"},
 	{sdk.KindTraffic, "-data-plane", "requests through the routes", sdk.CapLatencies, "latencies/counts"},
+	{
+		sdk.KindTraffic, "-data-plane", "requests through the routes", sdk.CapOutcomes,
+		"outcomes/answers outcomes/open outcomes/clients-leave outcomes/own",
+	},
 	{sdk.KindTraffic, "-data-plane", "requests through the routes", sdk.CapSticky, "sticky/stays sticky/preview"},
 	{sdk.KindTraffic, "-data-plane", "requests through the routes", sdk.CapSticky, "sticky/cookie"},
 	{sdk.KindTraffic, "-data-plane", "requests through the routes", sdk.CapTLS, "tls/certificate"},

@@ -224,7 +224,7 @@ func observationToWire(o sdk.Observation) *driverv1.ObserveResponse {
 				Endpoints: each(p.Endpoints, endpointToWire),
 			}
 		}),
-		Draining: each(o.Draining, endpointToWire), Unserved: o.Unserved,
+		Draining: each(o.Draining, endpointToWire), Unserved: o.Unserved, Outcomes: outcomesToWire(o.Outcomes),
 	}
 	if o.Drift != nil {
 		w.Drift = &driverv1.RouteDrift{Changes: o.Drift.Changes, Since: timeToWire(o.Drift.Since)}
@@ -242,6 +242,7 @@ func observationFromWire(w *driverv1.ObserveResponse) sdk.Observation {
 			}
 		}),
 		Draining: each(w.GetDraining(), endpointFromWire), Unserved: w.GetUnserved(),
+		Outcomes: outcomesFromWire(w.GetOutcomes()),
 	}
 	if d := w.GetDrift(); d != nil {
 		o.Drift = &sdk.Drift{Changes: d.GetChanges(), Since: timeFromWire(d.GetSince())}
@@ -252,7 +253,7 @@ func observationFromWire(w *driverv1.ObserveResponse) sdk.Observation {
 func endpointToWire(e sdk.EndpointObservation) *driverv1.EndpointObservation {
 	return &driverv1.EndpointObservation{
 		Id: e.ID, Address: e.Address, State: endpointStates.toWire(e.State), InFlight: int64(e.InFlight),
-		Requests: e.Requests, Errors: e.Errors, Reason: e.Reason,
+		Requests: e.Requests, Errors: e.Errors, Reason: e.Reason, Outcomes: outcomesToWire(e.Outcomes),
 		Latency: &driverv1.Latency{
 			P50: durationToWire(e.Latency.P50), P90: durationToWire(e.Latency.P90), P99: durationToWire(e.Latency.P99),
 			Max: durationToWire(e.Latency.Max), Count: e.Latency.Count,
@@ -265,10 +266,31 @@ func endpointFromWire(w *driverv1.EndpointObservation) sdk.EndpointObservation {
 	return sdk.EndpointObservation{
 		ID: w.GetId(), Address: w.GetAddress(), State: endpointStates.fromWire(w.GetState()), InFlight: int(w.GetInFlight()),
 		Requests: w.GetRequests(), Errors: w.GetErrors(), Reason: w.GetReason(),
+		Outcomes: outcomesFromWire(w.GetOutcomes()),
 		Latency: sdk.Latency{
 			P50: l.GetP50().AsDuration(), P90: l.GetP90().AsDuration(), P99: l.GetP99().AsDuration(),
 			Max: l.GetMax().AsDuration(), Count: l.GetCount(),
 		},
+	}
+}
+
+func outcomesToWire(o *sdk.Outcomes) *driverv1.Outcomes {
+	if o == nil {
+		return nil
+	}
+	return &driverv1.Outcomes{
+		Served: o.Served, Declined: o.Declined, Failed: o.Failed, Waiting: o.Waiting, Abandoned: o.Abandoned,
+		Cancelled: o.Cancelled, Recent: o.Recent,
+	}
+}
+
+func outcomesFromWire(w *driverv1.Outcomes) *sdk.Outcomes {
+	if w == nil {
+		return nil
+	}
+	return &sdk.Outcomes{
+		Served: w.GetServed(), Declined: w.GetDeclined(), Failed: w.GetFailed(), Waiting: w.GetWaiting(),
+		Abandoned: w.GetAbandoned(), Cancelled: w.GetCancelled(), Recent: w.GetRecent(),
 	}
 }
 

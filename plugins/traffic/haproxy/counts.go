@@ -7,6 +7,7 @@ import (
 
 	"github.com/instarhq/instar/plugins/traffic/haproxy/layout"
 	"github.com/instarhq/instar/plugins/traffic/haproxy/socket"
+	"github.com/instarhq/instar/sdk"
 )
 
 // counts has the latest counters of each server in each worker. They are kept because a worker's counters are lost when
@@ -32,7 +33,37 @@ func (c counts) record(at place, pid int, row socket.Server) {
 	}
 	ended := row.Total - min(row.Total, uint64(row.Sessions))
 	last := c.seen[key][pid]
-	c.seen[key][pid] = layout.Count{Requests: max(last.Requests, ended), Errors: max(last.Errors, row.Errors)}
+	c.seen[key][pid] = last.Plus(countOf(row, ended).Since(last)) // no counter falls
+}
+
+// countOf returns the counters of a server at which some requests have ended.
+func countOf(row socket.Server, ended uint64) layout.Count {
+	count := layout.Count{Requests: ended, Errors: row.Errors, Served: row.Served, Declined: row.Declined}
+	if row.IsTCP { // HAProxy does not count which connections had an answer
+		count.Served = row.Total - min(row.Total, row.Errors)
+	}
+	return count
+}
+
+// outcomesOf derives the outcomes from the counters of an endpoint. HAProxy does not count when clients have left, so
+// all requests that have ended without an answer are cancelled.
+func outcomesOf(count layout.Count, inFlight int) *sdk.Outcomes {
+	open := uint64(inFlight) //nolint:gosec // it is not negative
+	rest := count.Requests + open
+	take := func(most uint64) uint64 {
+		taken := min(most, rest)
+		rest -= taken
+		return taken
+	}
+
+	// HAProxy counts a request twice if it has an interim answer, or fails after its head. So the order matters.
+	var o sdk.Outcomes
+	o.Failed = take(count.Errors)
+	o.Declined = take(count.Declined)
+	o.Served = take(count.Served)
+	o.Waiting = take(open)
+	o.Cancelled = rest
+	return &o
 }
 
 // total sums an endpoint's counters over all workers, since it joined the route.
@@ -44,9 +75,7 @@ func (c counts) total(at place) layout.Count {
 		if slices.Contains(at.slot.Folded, pid) {
 			continue
 		}
-		base := at.slot.Base[pid]
-		sum.Requests += seen.Requests - min(seen.Requests, base.Requests)
-		sum.Errors += seen.Errors - min(seen.Errors, base.Errors)
+		sum = sum.Plus(seen.Since(at.slot.Base[pid]))
 	}
 	return sum
 }
@@ -128,9 +157,7 @@ func (c counts) foldSlot(key countKey, slot *layout.Slot, live map[int]bool) (ch
 		case slices.Contains(slot.Folded, pid):
 			delete(c.seen[key], pid)
 		default:
-			base := slot.Base[pid]
-			slot.Carry.Requests += seen.Requests - min(seen.Requests, base.Requests)
-			slot.Carry.Errors += seen.Errors - min(seen.Errors, base.Errors)
+			slot.Carry = slot.Carry.Plus(seen.Since(slot.Base[pid]))
 			folded = append(folded, pid)
 		}
 	}

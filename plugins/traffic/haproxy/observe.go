@@ -196,10 +196,11 @@ func (d *Driver) observeRoute(
 	}
 	o.Listening, o.Generation = p.isListening(ctx, route.Spec.Listen), generationOf(entries)
 
-	o.Unserved, err = p.countUnserved(ctx, route)
+	o.Outcomes, err = p.countOwnAnswers(ctx, route)
 	if err != nil {
 		return err
 	}
+	o.Unserved = o.Outcomes.Failed
 
 	weights := layout.Weights(route, entries)
 	for _, pool := range route.Spec.Pools {
@@ -277,6 +278,7 @@ func (d *Driver) observeEndpoint(at place, all map[int]table) sdk.EndpointObserv
 	}
 	total := d.counts.total(at)
 	e.Requests, e.Errors = total.Requests, total.Errors
+	e.Outcomes = outcomesOf(total, e.InFlight)
 	return e
 }
 

@@ -253,7 +253,9 @@ func describe() sdk.Description {
 			"configuration beside yours. Switches, weights, and instances that come and go are runtime commands; HAProxy is " +
 			"reloaded, without losing a request, only for a new or removed route or listener, and for changed filters. " +
 			"Certificates come from the tls blocks of routes, or from your own parameters in binds.",
-		Capabilities: append([]sdk.Capability{sdk.CapHTTP, sdk.CapTCP, sdk.CapTLS, sdk.CapLatencies, sdk.CapSticky},
+		Capabilities: append([]sdk.Capability{
+			sdk.CapHTTP, sdk.CapTCP, sdk.CapTLS, sdk.CapLatencies, sdk.CapSticky, sdk.CapOutcomes,
+		},
 			layout.Capabilities()...),
 		Target:   targetSchema,
 		Workload: routeSchema,

@@ -78,7 +78,7 @@ func (p plane) fillSlots(ctx context.Context, places []place) (faults, error) {
 				at.backend, at.server)
 		}
 		if at.slot.Base == nil { // a new endpoint; one whose server was disabled manually keeps its counters
-			at.slot.Base = map[int]layout.Count{p.pid: {Requests: row.Total, Errors: row.Errors}}
+			at.slot.Base = map[int]layout.Count{p.pid: countOf(row, row.Total)}
 		}
 		name := at.backend + "/" + at.server
 		if !row.Maintenance() {

@@ -83,6 +83,7 @@ func merge(o, earlier sdk.Observation) sdk.Observation {
 			have.InFlight += e.InFlight
 			have.Requests += e.Requests
 			have.Errors += e.Errors
+			have.Outcomes = plus(have.Outcomes, outcomesOf(&e))
 			if have.Latency.Count == 0 {
 				have.Latency = e.Latency
 			}
@@ -102,8 +103,21 @@ func merge(o, earlier sdk.Observation) sdk.Observation {
 		o.Draining = append(o.Draining, *e)
 	}
 	o.Held += earlier.Held
+	o.Unserved += earlier.Unserved
+	o.Outcomes = plus(o.Outcomes, cmp.Or(earlier.Outcomes, &sdk.Outcomes{Failed: earlier.Unserved}))
 	o.Generation = max(o.Generation, earlier.Generation)
 	return o
+}
+
+// outcomesOf returns the outcomes at an endpoint. A process of version 1.0.0 has counted only the ended requests.
+func outcomesOf(e *sdk.EndpointObservation) *sdk.Outcomes {
+	return cmp.Or(e.Outcomes, &sdk.Outcomes{Served: e.Requests - e.Errors, Failed: e.Errors})
+}
+
+// plus returns the sum of two counts, of which the first may be nil.
+func plus(a, b *sdk.Outcomes) *sdk.Outcomes {
+	sum := cmp.Or(a, &sdk.Outcomes{}).Plus(*b)
+	return &sum
 }
 
 func endpointsOf(o sdk.Observation) (all []sdk.EndpointObservation) {

@@ -137,12 +137,27 @@ func (p *predecessor) observe(id string) (o sdk.Observation, found bool, err err
 
 // finalCounters reduces an observation to its counters, after its process has ended.
 func finalCounters(o sdk.Observation) sdk.Observation {
-	left := sdk.Observation{Route: o.Route, Generation: o.Generation}
+	left := sdk.Observation{
+		Route: o.Route, Generation: o.Generation, Unserved: o.Unserved, Outcomes: finalOutcomes(o.Outcomes),
+	}
 	for _, e := range append(endpointsOf(o), o.Draining...) {
 		e.InFlight, e.Latency = 0, sdk.Latency{}
+		e.Outcomes = finalOutcomes(e.Outcomes)
 		left.Draining = append(left.Draining, e)
 	}
 	return left
+}
+
+// finalOutcomes counts the requests that waited at the last observation as cancelled. Nobody knows how they ended.
+func finalOutcomes(last *sdk.Outcomes) *sdk.Outcomes {
+	if last == nil {
+		return nil
+	}
+
+	final := *last
+	final.Cancelled += final.Waiting
+	final.Waiting, final.Recent = 0, 0
+	return &final
 }
 
 // forward sends a command to the previous process, if there is one.

@@ -116,8 +116,7 @@ func (d *Driver) describe() sdk.Description {
 			"one revision; a switch loses none. It needs no other program.",
 		Capabilities: append([]sdk.Capability{
 			sdk.CapHTTP, sdk.CapTCP, sdk.CapTLS, sdk.CapTLSChallenge, sdk.CapHold, sdk.CapLatencies, sdk.CapSticky,
-			sdk.CapPrefer,
-			sdk.CapWildcardHosts,
+			sdk.CapOutcomes, sdk.CapPrefer, sdk.CapWildcardHosts,
 		}, filter.Capabilities()...),
 		Target:   targetSchema,
 		Workload: routeSchema,

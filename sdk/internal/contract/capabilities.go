@@ -51,6 +51,7 @@ var Capabilities = map[sdk.Capability]string{
 	sdk.CapTLSChallenge:  "tls/challenge",
 	sdk.CapHold:          "hold/unknown-route hold/release hold/limit hold/timeout",
 	sdk.CapLatencies:     "latencies/*",
+	sdk.CapOutcomes:      "outcomes/*",
 	sdk.CapPrefer:        "prefer/*",
 	sdk.CapSticky:        "sticky/*",
 	sdk.CapRouteCheck:    "route-check/*",

@@ -353,7 +353,7 @@ type DescribeResponse struct {
 	// Also "uploads" (Resolve keeps a copy of a file), "processes" (instances see the files of their node),
 	// "containers" (instances are containers on their node), "sandbox" (drills run the driver; Attribute.in_sandbox).
 	// Traffic: "http" and "tcp" (listeners), "tls" (listeners with TLS), "hold" (Hold, Release), "latencies"
-	// (CountLatencies), "route-check" (CheckRoute), "prefer" (Pool.preferred),
+	// (CountLatencies), "route-check" (CheckRoute), "prefer" (Pool.preferred), "outcomes" (Outcomes),
 	// "sticky" (Route.sticky), "wildcard-hosts" (Route.host); for Route.filters "allow", "rate-limit",
 	// "redirect", "exact-redirect", "maintenance", "basic-auth", "forward-auth",
 	// "strip-prefix", "headers", "compress", "pages" and

@@ -640,7 +640,10 @@ type EndpointObservation struct {
 	Latency *Latency `protobuf:"bytes,7,opt,name=latency,proto3" json:"latency,omitempty"`
 	// Why requests to this endpoint fail, for people, such as a malformed answer. It is empty if they do not fail or the
 	// reason is unknown.
-	Reason        string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
+	// All requests that the endpoint has got, also the open ones. Only with the capability "outcomes"; without it,
+	// instar cannot tell a release that hangs from one without clients.
+	Outcomes      *Outcomes `protobuf:"bytes,9,opt,name=outcomes,proto3" json:"outcomes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -731,6 +734,115 @@ func (x *EndpointObservation) GetReason() string {
 	return ""
 }
 
+func (x *EndpointObservation) GetOutcomes() *Outcomes {
+	if x != nil {
+		return x.Outcomes
+	}
+	return nil
+}
+
+// Outcomes counts requests, or TCP connections, by what their clients have got so far. Each one has exactly one outcome,
+// also while it is open. So a number falls when the outcome of an open request changes.
+type Outcomes struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The answer has begun with 2xx, 304 or 101, or the endpoint has sent a byte on a TCP connection.
+	Served uint64 `protobuf:"varint,1,opt,name=served,proto3" json:"served,omitempty"`
+	// The status is another 3xx or a 4xx, or the endpoint has ended a TCP connection without a byte.
+	Declined uint64 `protobuf:"varint,2,opt,name=declined,proto3" json:"declined,omitempty"`
+	// The status is 5xx, or there was a transport error.
+	Failed uint64 `protobuf:"varint,3,opt,name=failed,proto3" json:"failed,omitempty"`
+	// The request is open, and has no answer yet.
+	Waiting uint64 `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	// The client has left after a second without an answer.
+	Abandoned uint64 `protobuf:"varint,5,opt,name=abandoned,proto3" json:"abandoned,omitempty"`
+	// The request has ended without an answer for another reason, such as a client that has left sooner or a bad body. A
+	// data plane that cannot tell when a client has left counts it here.
+	Cancelled uint64 `protobuf:"varint,6,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
+	// The part of waiting that has waited for less than a second; 0 if the data plane cannot tell.
+	Recent        uint64 `protobuf:"varint,7,opt,name=recent,proto3" json:"recent,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Outcomes) Reset() {
+	*x = Outcomes{}
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Outcomes) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Outcomes) ProtoMessage() {}
+
+func (x *Outcomes) ProtoReflect() protoreflect.Message {
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Outcomes.ProtoReflect.Descriptor instead.
+func (*Outcomes) Descriptor() ([]byte, []int) {
+	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Outcomes) GetServed() uint64 {
+	if x != nil {
+		return x.Served
+	}
+	return 0
+}
+
+func (x *Outcomes) GetDeclined() uint64 {
+	if x != nil {
+		return x.Declined
+	}
+	return 0
+}
+
+func (x *Outcomes) GetFailed() uint64 {
+	if x != nil {
+		return x.Failed
+	}
+	return 0
+}
+
+func (x *Outcomes) GetWaiting() uint64 {
+	if x != nil {
+		return x.Waiting
+	}
+	return 0
+}
+
+func (x *Outcomes) GetAbandoned() uint64 {
+	if x != nil {
+		return x.Abandoned
+	}
+	return 0
+}
+
+func (x *Outcomes) GetCancelled() uint64 {
+	if x != nil {
+		return x.Cancelled
+	}
+	return 0
+}
+
+func (x *Outcomes) GetRecent() uint64 {
+	if x != nil {
+		return x.Recent
+	}
+	return 0
+}
+
 // Latency summarises successful and failed requests of about the last minute, with 0 < p50 <= p90 <= p99 <= max.
 type Latency struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -750,7 +862,7 @@ type Latency struct {
 
 func (x *Latency) Reset() {
 	*x = Latency{}
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[7]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -762,7 +874,7 @@ func (x *Latency) String() string {
 func (*Latency) ProtoMessage() {}
 
 func (x *Latency) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[7]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -775,7 +887,7 @@ func (x *Latency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Latency.ProtoReflect.Descriptor instead.
 func (*Latency) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{7}
+	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Latency) GetP50() *durationpb.Duration {
@@ -824,7 +936,7 @@ type ApplyRequest struct {
 
 func (x *ApplyRequest) Reset() {
 	*x = ApplyRequest{}
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[8]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -836,7 +948,7 @@ func (x *ApplyRequest) String() string {
 func (*ApplyRequest) ProtoMessage() {}
 
 func (x *ApplyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[8]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -849,7 +961,7 @@ func (x *ApplyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyRequest.ProtoReflect.Descriptor instead.
 func (*ApplyRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{8}
+	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ApplyRequest) GetRoute() *Route {
@@ -868,7 +980,7 @@ type ApplyResponse struct {
 
 func (x *ApplyResponse) Reset() {
 	*x = ApplyResponse{}
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[9]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -880,7 +992,7 @@ func (x *ApplyResponse) String() string {
 func (*ApplyResponse) ProtoMessage() {}
 
 func (x *ApplyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[9]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -893,7 +1005,7 @@ func (x *ApplyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyResponse.ProtoReflect.Descriptor instead.
 func (*ApplyResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{9}
+	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{10}
 }
 
 // ObserveRequest asks for one route.
@@ -907,7 +1019,7 @@ type ObserveRequest struct {
 
 func (x *ObserveRequest) Reset() {
 	*x = ObserveRequest{}
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[10]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -919,7 +1031,7 @@ func (x *ObserveRequest) String() string {
 func (*ObserveRequest) ProtoMessage() {}
 
 func (x *ObserveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[10]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -932,7 +1044,7 @@ func (x *ObserveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveRequest.ProtoReflect.Descriptor instead.
 func (*ObserveRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{10}
+	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ObserveRequest) GetRoute() string {
@@ -963,14 +1075,17 @@ type ObserveResponse struct {
 	Drift *RouteDrift `protobuf:"bytes,7,opt,name=drift,proto3" json:"drift,omitempty"`
 	// The number of requests, or TCP connections, that the data plane has failed without counting them at an endpoint,
 	// for example because the route has none. It may start again at 0.
-	Unserved      uint64 `protobuf:"varint,8,opt,name=unserved,proto3" json:"unserved,omitempty"`
+	Unserved uint64 `protobuf:"varint,8,opt,name=unserved,proto3" json:"unserved,omitempty"`
+	// The requests that no endpoint counts: those that the data plane has answered itself, and those that wait for an
+	// endpoint. Its failed equals unserved. It may start again at 0. Only with the capability "outcomes".
+	Outcomes      *Outcomes `protobuf:"bytes,9,opt,name=outcomes,proto3" json:"outcomes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ObserveResponse) Reset() {
 	*x = ObserveResponse{}
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[11]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -982,7 +1097,7 @@ func (x *ObserveResponse) String() string {
 func (*ObserveResponse) ProtoMessage() {}
 
 func (x *ObserveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[11]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -995,7 +1110,7 @@ func (x *ObserveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveResponse.ProtoReflect.Descriptor instead.
 func (*ObserveResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{11}
+	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ObserveResponse) GetRoute() string {
@@ -1054,6 +1169,13 @@ func (x *ObserveResponse) GetUnserved() uint64 {
 	return 0
 }
 
+func (x *ObserveResponse) GetOutcomes() *Outcomes {
+	if x != nil {
+		return x.Outcomes
+	}
+	return nil
+}
+
 // RouteDrift has the changes that others have made to a route in the data plane.
 type RouteDrift struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1067,7 +1189,7 @@ type RouteDrift struct {
 
 func (x *RouteDrift) Reset() {
 	*x = RouteDrift{}
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[12]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1079,7 +1201,7 @@ func (x *RouteDrift) String() string {
 func (*RouteDrift) ProtoMessage() {}
 
 func (x *RouteDrift) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[12]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1092,7 +1214,7 @@ func (x *RouteDrift) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteDrift.ProtoReflect.Descriptor instead.
 func (*RouteDrift) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{12}
+	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RouteDrift) GetChanges() []string {
@@ -1118,7 +1240,7 @@ type ListRoutesRequest struct {
 
 func (x *ListRoutesRequest) Reset() {
 	*x = ListRoutesRequest{}
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[13]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1130,7 +1252,7 @@ func (x *ListRoutesRequest) String() string {
 func (*ListRoutesRequest) ProtoMessage() {}
 
 func (x *ListRoutesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[13]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1143,7 +1265,7 @@ func (x *ListRoutesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRoutesRequest.ProtoReflect.Descriptor instead.
 func (*ListRoutesRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{13}
+	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{14}
 }
 
 // ListRoutesResponse has all routes.
@@ -1157,7 +1279,7 @@ type ListRoutesResponse struct {
 
 func (x *ListRoutesResponse) Reset() {
 	*x = ListRoutesResponse{}
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[14]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1169,7 +1291,7 @@ func (x *ListRoutesResponse) String() string {
 func (*ListRoutesResponse) ProtoMessage() {}
 
 func (x *ListRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[14]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1182,7 +1304,7 @@ func (x *ListRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRoutesResponse.ProtoReflect.Descriptor instead.
 func (*ListRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{14}
+	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListRoutesResponse) GetRoutes() []string {
@@ -1207,7 +1329,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[15]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1219,7 +1341,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[15]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1232,7 +1354,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{15}
+	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RemoveRequest) GetRoute() string {
@@ -1265,7 +1387,7 @@ type RemoveResponse struct {
 
 func (x *RemoveResponse) Reset() {
 	*x = RemoveResponse{}
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[16]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1277,7 +1399,7 @@ func (x *RemoveResponse) String() string {
 func (*RemoveResponse) ProtoMessage() {}
 
 func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[16]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1290,7 +1412,7 @@ func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveResponse.ProtoReflect.Descriptor instead.
 func (*RemoveResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{16}
+	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{17}
 }
 
 // HoldRequest limits the requests that a held route buffers. A request over a limit is refused with 503.
@@ -1308,7 +1430,7 @@ type HoldRequest struct {
 
 func (x *HoldRequest) Reset() {
 	*x = HoldRequest{}
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[17]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1320,7 +1442,7 @@ func (x *HoldRequest) String() string {
 func (*HoldRequest) ProtoMessage() {}
 
 func (x *HoldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[17]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1333,7 +1455,7 @@ func (x *HoldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldRequest.ProtoReflect.Descriptor instead.
 func (*HoldRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{17}
+	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *HoldRequest) GetRoute() string {
@@ -1366,7 +1488,7 @@ type HoldResponse struct {
 
 func (x *HoldResponse) Reset() {
 	*x = HoldResponse{}
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[18]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1378,7 +1500,7 @@ func (x *HoldResponse) String() string {
 func (*HoldResponse) ProtoMessage() {}
 
 func (x *HoldResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[18]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1391,7 +1513,7 @@ func (x *HoldResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldResponse.ProtoReflect.Descriptor instead.
 func (*HoldResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{18}
+	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{19}
 }
 
 // ReleaseRequest has the route to release.
@@ -1405,7 +1527,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[19]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1417,7 +1539,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[19]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1430,7 +1552,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{19}
+	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReleaseRequest) GetRoute() string {
@@ -1449,7 +1571,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[20]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1461,7 +1583,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[20]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1474,7 +1596,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{20}
+	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{21}
 }
 
 // CountLatenciesRequest asks for one route.
@@ -1488,7 +1610,7 @@ type CountLatenciesRequest struct {
 
 func (x *CountLatenciesRequest) Reset() {
 	*x = CountLatenciesRequest{}
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[21]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1500,7 +1622,7 @@ func (x *CountLatenciesRequest) String() string {
 func (*CountLatenciesRequest) ProtoMessage() {}
 
 func (x *CountLatenciesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[21]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1513,7 +1635,7 @@ func (x *CountLatenciesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountLatenciesRequest.ProtoReflect.Descriptor instead.
 func (*CountLatenciesRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{21}
+	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CountLatenciesRequest) GetRoute() string {
@@ -1534,7 +1656,7 @@ type CountLatenciesResponse struct {
 
 func (x *CountLatenciesResponse) Reset() {
 	*x = CountLatenciesResponse{}
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[22]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1546,7 +1668,7 @@ func (x *CountLatenciesResponse) String() string {
 func (*CountLatenciesResponse) ProtoMessage() {}
 
 func (x *CountLatenciesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[22]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1559,7 +1681,7 @@ func (x *CountLatenciesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountLatenciesResponse.ProtoReflect.Descriptor instead.
 func (*CountLatenciesResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{22}
+	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CountLatenciesResponse) GetEndpoints() []*EndpointLatencies {
@@ -1584,7 +1706,7 @@ type EndpointLatencies struct {
 
 func (x *EndpointLatencies) Reset() {
 	*x = EndpointLatencies{}
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[23]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1596,7 +1718,7 @@ func (x *EndpointLatencies) String() string {
 func (*EndpointLatencies) ProtoMessage() {}
 
 func (x *EndpointLatencies) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[23]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1609,7 +1731,7 @@ func (x *EndpointLatencies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndpointLatencies.ProtoReflect.Descriptor instead.
 func (*EndpointLatencies) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{23}
+	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *EndpointLatencies) GetId() string {
@@ -1647,7 +1769,7 @@ type LatencyCount struct {
 
 func (x *LatencyCount) Reset() {
 	*x = LatencyCount{}
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[24]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1659,7 +1781,7 @@ func (x *LatencyCount) String() string {
 func (*LatencyCount) ProtoMessage() {}
 
 func (x *LatencyCount) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[24]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1672,7 +1794,7 @@ func (x *LatencyCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LatencyCount.ProtoReflect.Descriptor instead.
 func (*LatencyCount) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{24}
+	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *LatencyCount) GetUpTo() *durationpb.Duration {
@@ -1700,7 +1822,7 @@ type CheckRouteRequest struct {
 
 func (x *CheckRouteRequest) Reset() {
 	*x = CheckRouteRequest{}
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[25]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1712,7 +1834,7 @@ func (x *CheckRouteRequest) String() string {
 func (*CheckRouteRequest) ProtoMessage() {}
 
 func (x *CheckRouteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[25]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1725,7 +1847,7 @@ func (x *CheckRouteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRouteRequest.ProtoReflect.Descriptor instead.
 func (*CheckRouteRequest) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{25}
+	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CheckRouteRequest) GetRoute() *Route {
@@ -1746,7 +1868,7 @@ type CheckRouteResponse struct {
 
 func (x *CheckRouteResponse) Reset() {
 	*x = CheckRouteResponse{}
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[26]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1758,7 +1880,7 @@ func (x *CheckRouteResponse) String() string {
 func (*CheckRouteResponse) ProtoMessage() {}
 
 func (x *CheckRouteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_instar_driver_v1_traffic_proto_msgTypes[26]
+	mi := &file_instar_driver_v1_traffic_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1771,7 +1893,7 @@ func (x *CheckRouteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRouteResponse.ProtoReflect.Descriptor instead.
 func (*CheckRouteResponse) Descriptor() ([]byte, []int) {
-	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{26}
+	return file_instar_driver_v1_traffic_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CheckRouteResponse) GetWarnings() []string {
@@ -1822,7 +1944,7 @@ const file_instar_driver_v1_traffic_proto_rawDesc = "" +
 	"\brevision\x18\x01 \x01(\x03R\brevision\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\x03R\x06weight\x12\x18\n" +
 	"\apreview\x18\x03 \x01(\bR\apreview\x12C\n" +
-	"\tendpoints\x18\x04 \x03(\v2%.instar.driver.v1.EndpointObservationR\tendpoints\"\x94\x02\n" +
+	"\tendpoints\x18\x04 \x03(\v2%.instar.driver.v1.EndpointObservationR\tendpoints\"\xcc\x02\n" +
 	"\x13EndpointObservation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x125\n" +
@@ -1831,7 +1953,16 @@ const file_instar_driver_v1_traffic_proto_rawDesc = "" +
 	"\brequests\x18\x05 \x01(\x04R\brequests\x12\x16\n" +
 	"\x06errors\x18\x06 \x01(\x04R\x06errors\x123\n" +
 	"\alatency\x18\a \x01(\v2\x19.instar.driver.v1.LatencyR\alatency\x12\x16\n" +
-	"\x06reason\x18\b \x01(\tR\x06reason\"\xd3\x01\n" +
+	"\x06reason\x18\b \x01(\tR\x06reason\x126\n" +
+	"\boutcomes\x18\t \x01(\v2\x1a.instar.driver.v1.OutcomesR\boutcomes\"\xc4\x01\n" +
+	"\bOutcomes\x12\x16\n" +
+	"\x06served\x18\x01 \x01(\x04R\x06served\x12\x1a\n" +
+	"\bdeclined\x18\x02 \x01(\x04R\bdeclined\x12\x16\n" +
+	"\x06failed\x18\x03 \x01(\x04R\x06failed\x12\x18\n" +
+	"\awaiting\x18\x04 \x01(\x04R\awaiting\x12\x1c\n" +
+	"\tabandoned\x18\x05 \x01(\x04R\tabandoned\x12\x1c\n" +
+	"\tcancelled\x18\x06 \x01(\x04R\tcancelled\x12\x16\n" +
+	"\x06recent\x18\a \x01(\x04R\x06recent\"\xd3\x01\n" +
 	"\aLatency\x12+\n" +
 	"\x03p50\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x03p50\x12+\n" +
 	"\x03p90\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03p90\x12+\n" +
@@ -1842,7 +1973,7 @@ const file_instar_driver_v1_traffic_proto_rawDesc = "" +
 	"\x05route\x18\x01 \x01(\v2\x17.instar.driver.v1.RouteR\x05route\"\x0f\n" +
 	"\rApplyResponse\"&\n" +
 	"\x0eObserveRequest\x12\x14\n" +
-	"\x05route\x18\x01 \x01(\tR\x05route\"\xc5\x02\n" +
+	"\x05route\x18\x01 \x01(\tR\x05route\"\xfd\x02\n" +
 	"\x0fObserveResponse\x12\x14\n" +
 	"\x05route\x18\x01 \x01(\tR\x05route\x12\x1e\n" +
 	"\n" +
@@ -1853,7 +1984,8 @@ const file_instar_driver_v1_traffic_proto_rawDesc = "" +
 	"\x05pools\x18\x05 \x03(\v2!.instar.driver.v1.PoolObservationR\x05pools\x12A\n" +
 	"\bdraining\x18\x06 \x03(\v2%.instar.driver.v1.EndpointObservationR\bdraining\x122\n" +
 	"\x05drift\x18\a \x01(\v2\x1c.instar.driver.v1.RouteDriftR\x05drift\x12\x1a\n" +
-	"\bunserved\x18\b \x01(\x04R\bunserved\"X\n" +
+	"\bunserved\x18\b \x01(\x04R\bunserved\x126\n" +
+	"\boutcomes\x18\t \x01(\v2\x1a.instar.driver.v1.OutcomesR\boutcomes\"X\n" +
 	"\n" +
 	"RouteDrift\x12\x18\n" +
 	"\achanges\x18\x01 \x03(\tR\achanges\x120\n" +
@@ -1926,7 +2058,7 @@ func file_instar_driver_v1_traffic_proto_rawDescGZIP() []byte {
 }
 
 var file_instar_driver_v1_traffic_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_instar_driver_v1_traffic_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_instar_driver_v1_traffic_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_instar_driver_v1_traffic_proto_goTypes = []any{
 	(Protocol)(0),                  // 0: instar.driver.v1.Protocol
 	(EndpointState)(0),             // 1: instar.driver.v1.EndpointState
@@ -1937,76 +2069,79 @@ var file_instar_driver_v1_traffic_proto_goTypes = []any{
 	(*Endpoint)(nil),               // 6: instar.driver.v1.Endpoint
 	(*PoolObservation)(nil),        // 7: instar.driver.v1.PoolObservation
 	(*EndpointObservation)(nil),    // 8: instar.driver.v1.EndpointObservation
-	(*Latency)(nil),                // 9: instar.driver.v1.Latency
-	(*ApplyRequest)(nil),           // 10: instar.driver.v1.ApplyRequest
-	(*ApplyResponse)(nil),          // 11: instar.driver.v1.ApplyResponse
-	(*ObserveRequest)(nil),         // 12: instar.driver.v1.ObserveRequest
-	(*ObserveResponse)(nil),        // 13: instar.driver.v1.ObserveResponse
-	(*RouteDrift)(nil),             // 14: instar.driver.v1.RouteDrift
-	(*ListRoutesRequest)(nil),      // 15: instar.driver.v1.ListRoutesRequest
-	(*ListRoutesResponse)(nil),     // 16: instar.driver.v1.ListRoutesResponse
-	(*RemoveRequest)(nil),          // 17: instar.driver.v1.RemoveRequest
-	(*RemoveResponse)(nil),         // 18: instar.driver.v1.RemoveResponse
-	(*HoldRequest)(nil),            // 19: instar.driver.v1.HoldRequest
-	(*HoldResponse)(nil),           // 20: instar.driver.v1.HoldResponse
-	(*ReleaseRequest)(nil),         // 21: instar.driver.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),        // 22: instar.driver.v1.ReleaseResponse
-	(*CountLatenciesRequest)(nil),  // 23: instar.driver.v1.CountLatenciesRequest
-	(*CountLatenciesResponse)(nil), // 24: instar.driver.v1.CountLatenciesResponse
-	(*EndpointLatencies)(nil),      // 25: instar.driver.v1.EndpointLatencies
-	(*LatencyCount)(nil),           // 26: instar.driver.v1.LatencyCount
-	(*CheckRouteRequest)(nil),      // 27: instar.driver.v1.CheckRouteRequest
-	(*CheckRouteResponse)(nil),     // 28: instar.driver.v1.CheckRouteResponse
-	(*durationpb.Duration)(nil),    // 29: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),  // 30: google.protobuf.Timestamp
+	(*Outcomes)(nil),               // 9: instar.driver.v1.Outcomes
+	(*Latency)(nil),                // 10: instar.driver.v1.Latency
+	(*ApplyRequest)(nil),           // 11: instar.driver.v1.ApplyRequest
+	(*ApplyResponse)(nil),          // 12: instar.driver.v1.ApplyResponse
+	(*ObserveRequest)(nil),         // 13: instar.driver.v1.ObserveRequest
+	(*ObserveResponse)(nil),        // 14: instar.driver.v1.ObserveResponse
+	(*RouteDrift)(nil),             // 15: instar.driver.v1.RouteDrift
+	(*ListRoutesRequest)(nil),      // 16: instar.driver.v1.ListRoutesRequest
+	(*ListRoutesResponse)(nil),     // 17: instar.driver.v1.ListRoutesResponse
+	(*RemoveRequest)(nil),          // 18: instar.driver.v1.RemoveRequest
+	(*RemoveResponse)(nil),         // 19: instar.driver.v1.RemoveResponse
+	(*HoldRequest)(nil),            // 20: instar.driver.v1.HoldRequest
+	(*HoldResponse)(nil),           // 21: instar.driver.v1.HoldResponse
+	(*ReleaseRequest)(nil),         // 22: instar.driver.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),        // 23: instar.driver.v1.ReleaseResponse
+	(*CountLatenciesRequest)(nil),  // 24: instar.driver.v1.CountLatenciesRequest
+	(*CountLatenciesResponse)(nil), // 25: instar.driver.v1.CountLatenciesResponse
+	(*EndpointLatencies)(nil),      // 26: instar.driver.v1.EndpointLatencies
+	(*LatencyCount)(nil),           // 27: instar.driver.v1.LatencyCount
+	(*CheckRouteRequest)(nil),      // 28: instar.driver.v1.CheckRouteRequest
+	(*CheckRouteResponse)(nil),     // 29: instar.driver.v1.CheckRouteResponse
+	(*durationpb.Duration)(nil),    // 30: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),  // 31: google.protobuf.Timestamp
 }
 var file_instar_driver_v1_traffic_proto_depIdxs = []int32{
 	0,  // 0: instar.driver.v1.Route.protocol:type_name -> instar.driver.v1.Protocol
 	4,  // 1: instar.driver.v1.Route.tls:type_name -> instar.driver.v1.TLS
-	29, // 2: instar.driver.v1.Route.drain:type_name -> google.protobuf.Duration
+	30, // 2: instar.driver.v1.Route.drain:type_name -> google.protobuf.Duration
 	5,  // 3: instar.driver.v1.Route.pools:type_name -> instar.driver.v1.Pool
 	3,  // 4: instar.driver.v1.Route.sticky:type_name -> instar.driver.v1.Sticky
-	29, // 5: instar.driver.v1.Sticky.max_age:type_name -> google.protobuf.Duration
+	30, // 5: instar.driver.v1.Sticky.max_age:type_name -> google.protobuf.Duration
 	6,  // 6: instar.driver.v1.Pool.endpoints:type_name -> instar.driver.v1.Endpoint
 	8,  // 7: instar.driver.v1.PoolObservation.endpoints:type_name -> instar.driver.v1.EndpointObservation
 	1,  // 8: instar.driver.v1.EndpointObservation.state:type_name -> instar.driver.v1.EndpointState
-	9,  // 9: instar.driver.v1.EndpointObservation.latency:type_name -> instar.driver.v1.Latency
-	29, // 10: instar.driver.v1.Latency.p50:type_name -> google.protobuf.Duration
-	29, // 11: instar.driver.v1.Latency.p90:type_name -> google.protobuf.Duration
-	29, // 12: instar.driver.v1.Latency.p99:type_name -> google.protobuf.Duration
-	29, // 13: instar.driver.v1.Latency.max:type_name -> google.protobuf.Duration
-	2,  // 14: instar.driver.v1.ApplyRequest.route:type_name -> instar.driver.v1.Route
-	7,  // 15: instar.driver.v1.ObserveResponse.pools:type_name -> instar.driver.v1.PoolObservation
-	8,  // 16: instar.driver.v1.ObserveResponse.draining:type_name -> instar.driver.v1.EndpointObservation
-	14, // 17: instar.driver.v1.ObserveResponse.drift:type_name -> instar.driver.v1.RouteDrift
-	30, // 18: instar.driver.v1.RouteDrift.since:type_name -> google.protobuf.Timestamp
-	29, // 19: instar.driver.v1.RemoveRequest.drain:type_name -> google.protobuf.Duration
-	29, // 20: instar.driver.v1.HoldRequest.timeout:type_name -> google.protobuf.Duration
-	25, // 21: instar.driver.v1.CountLatenciesResponse.endpoints:type_name -> instar.driver.v1.EndpointLatencies
-	26, // 22: instar.driver.v1.EndpointLatencies.counts:type_name -> instar.driver.v1.LatencyCount
-	29, // 23: instar.driver.v1.LatencyCount.up_to:type_name -> google.protobuf.Duration
-	2,  // 24: instar.driver.v1.CheckRouteRequest.route:type_name -> instar.driver.v1.Route
-	10, // 25: instar.driver.v1.TrafficService.Apply:input_type -> instar.driver.v1.ApplyRequest
-	12, // 26: instar.driver.v1.TrafficService.Observe:input_type -> instar.driver.v1.ObserveRequest
-	15, // 27: instar.driver.v1.TrafficService.ListRoutes:input_type -> instar.driver.v1.ListRoutesRequest
-	17, // 28: instar.driver.v1.TrafficService.Remove:input_type -> instar.driver.v1.RemoveRequest
-	19, // 29: instar.driver.v1.TrafficService.Hold:input_type -> instar.driver.v1.HoldRequest
-	21, // 30: instar.driver.v1.TrafficService.Release:input_type -> instar.driver.v1.ReleaseRequest
-	23, // 31: instar.driver.v1.TrafficService.CountLatencies:input_type -> instar.driver.v1.CountLatenciesRequest
-	27, // 32: instar.driver.v1.RouteService.CheckRoute:input_type -> instar.driver.v1.CheckRouteRequest
-	11, // 33: instar.driver.v1.TrafficService.Apply:output_type -> instar.driver.v1.ApplyResponse
-	13, // 34: instar.driver.v1.TrafficService.Observe:output_type -> instar.driver.v1.ObserveResponse
-	16, // 35: instar.driver.v1.TrafficService.ListRoutes:output_type -> instar.driver.v1.ListRoutesResponse
-	18, // 36: instar.driver.v1.TrafficService.Remove:output_type -> instar.driver.v1.RemoveResponse
-	20, // 37: instar.driver.v1.TrafficService.Hold:output_type -> instar.driver.v1.HoldResponse
-	22, // 38: instar.driver.v1.TrafficService.Release:output_type -> instar.driver.v1.ReleaseResponse
-	24, // 39: instar.driver.v1.TrafficService.CountLatencies:output_type -> instar.driver.v1.CountLatenciesResponse
-	28, // 40: instar.driver.v1.RouteService.CheckRoute:output_type -> instar.driver.v1.CheckRouteResponse
-	33, // [33:41] is the sub-list for method output_type
-	25, // [25:33] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	10, // 9: instar.driver.v1.EndpointObservation.latency:type_name -> instar.driver.v1.Latency
+	9,  // 10: instar.driver.v1.EndpointObservation.outcomes:type_name -> instar.driver.v1.Outcomes
+	30, // 11: instar.driver.v1.Latency.p50:type_name -> google.protobuf.Duration
+	30, // 12: instar.driver.v1.Latency.p90:type_name -> google.protobuf.Duration
+	30, // 13: instar.driver.v1.Latency.p99:type_name -> google.protobuf.Duration
+	30, // 14: instar.driver.v1.Latency.max:type_name -> google.protobuf.Duration
+	2,  // 15: instar.driver.v1.ApplyRequest.route:type_name -> instar.driver.v1.Route
+	7,  // 16: instar.driver.v1.ObserveResponse.pools:type_name -> instar.driver.v1.PoolObservation
+	8,  // 17: instar.driver.v1.ObserveResponse.draining:type_name -> instar.driver.v1.EndpointObservation
+	15, // 18: instar.driver.v1.ObserveResponse.drift:type_name -> instar.driver.v1.RouteDrift
+	9,  // 19: instar.driver.v1.ObserveResponse.outcomes:type_name -> instar.driver.v1.Outcomes
+	31, // 20: instar.driver.v1.RouteDrift.since:type_name -> google.protobuf.Timestamp
+	30, // 21: instar.driver.v1.RemoveRequest.drain:type_name -> google.protobuf.Duration
+	30, // 22: instar.driver.v1.HoldRequest.timeout:type_name -> google.protobuf.Duration
+	26, // 23: instar.driver.v1.CountLatenciesResponse.endpoints:type_name -> instar.driver.v1.EndpointLatencies
+	27, // 24: instar.driver.v1.EndpointLatencies.counts:type_name -> instar.driver.v1.LatencyCount
+	30, // 25: instar.driver.v1.LatencyCount.up_to:type_name -> google.protobuf.Duration
+	2,  // 26: instar.driver.v1.CheckRouteRequest.route:type_name -> instar.driver.v1.Route
+	11, // 27: instar.driver.v1.TrafficService.Apply:input_type -> instar.driver.v1.ApplyRequest
+	13, // 28: instar.driver.v1.TrafficService.Observe:input_type -> instar.driver.v1.ObserveRequest
+	16, // 29: instar.driver.v1.TrafficService.ListRoutes:input_type -> instar.driver.v1.ListRoutesRequest
+	18, // 30: instar.driver.v1.TrafficService.Remove:input_type -> instar.driver.v1.RemoveRequest
+	20, // 31: instar.driver.v1.TrafficService.Hold:input_type -> instar.driver.v1.HoldRequest
+	22, // 32: instar.driver.v1.TrafficService.Release:input_type -> instar.driver.v1.ReleaseRequest
+	24, // 33: instar.driver.v1.TrafficService.CountLatencies:input_type -> instar.driver.v1.CountLatenciesRequest
+	28, // 34: instar.driver.v1.RouteService.CheckRoute:input_type -> instar.driver.v1.CheckRouteRequest
+	12, // 35: instar.driver.v1.TrafficService.Apply:output_type -> instar.driver.v1.ApplyResponse
+	14, // 36: instar.driver.v1.TrafficService.Observe:output_type -> instar.driver.v1.ObserveResponse
+	17, // 37: instar.driver.v1.TrafficService.ListRoutes:output_type -> instar.driver.v1.ListRoutesResponse
+	19, // 38: instar.driver.v1.TrafficService.Remove:output_type -> instar.driver.v1.RemoveResponse
+	21, // 39: instar.driver.v1.TrafficService.Hold:output_type -> instar.driver.v1.HoldResponse
+	23, // 40: instar.driver.v1.TrafficService.Release:output_type -> instar.driver.v1.ReleaseResponse
+	25, // 41: instar.driver.v1.TrafficService.CountLatencies:output_type -> instar.driver.v1.CountLatenciesResponse
+	29, // 42: instar.driver.v1.RouteService.CheckRoute:output_type -> instar.driver.v1.CheckRouteResponse
+	35, // [35:43] is the sub-list for method output_type
+	27, // [27:35] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_instar_driver_v1_traffic_proto_init() }
@@ -2020,7 +2155,7 @@ func file_instar_driver_v1_traffic_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_instar_driver_v1_traffic_proto_rawDesc), len(file_instar_driver_v1_traffic_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   27,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -21,7 +21,7 @@ func (w *writer) writeAllow(r *Route) {
 		w.line("    tcp-request content reject unless { src -f %s }", file)
 		return
 	}
-	w.refuse(403, "This address is not allowed.", "unless { var(txn.instar_client) -m ip -f "+file+" }")
+	w.decline(403, "This address is not allowed.", "unless { var(txn.instar_client) -m ip -f "+file+" }")
 }
 
 func (w *writer) writeRateLimit(r *Route) {
@@ -30,7 +30,7 @@ func (w *writer) writeRateLimit(r *Route) {
 	w.rule("track-sc1 var(txn.instar_client) table %s if { var(txn.instar_client) -m ip ::ffff:0:0/96 }", r.gateName())
 	w.rule("track-sc1 var(txn.instar_client),ipmask(32,64) table %s", r.gateName())
 	w.rule("track-sc1 src table %s", r.gateName())
-	w.refuse(429, "Too many requests.",
+	w.decline(429, "Too many requests.",
 		fmt.Sprintf("hdr Retry-After %.0f if { sc1_gpc0_rate ge %d }", limit.Per.Seconds(), limit.Requests))
 	w.rule("sc-inc-gpc0(1)")
 }
@@ -38,15 +38,15 @@ func (w *writer) writeRateLimit(r *Route) {
 func (w *writer) writeRedirects(r *Route) {
 	f := r.Spec.Filters
 	if f.HTTPSPort != 0 {
-		w.refuse(400, "Use HTTPS.", "unless { var(txn.instar_host) -m len gt 0 } { path -m beg / }")
-		w.rule("return status 308 hdr Location https://%%[var(txn.instar_host)]%s%%[pathq]",
+		w.decline(400, "Use HTTPS.", "unless { var(txn.instar_host) -m len gt 0 } { path -m beg / }")
+		w.rule("deny status 308 hdr Location https://%%[var(txn.instar_host)]%s%%[pathq]",
 			strings.TrimSuffix(":"+strconv.Itoa(f.HTTPSPort), ":443"))
 		return
 	}
 	const query = `%[pathq,regsub("^[^?]*","")]`
 	for _, to := range f.Redirects {
 		matches := isBelow(to.Path)
-		w.rule("return status %d hdr Location '%s%s' if %s { path,url_dec -m len %d }",
+		w.rule("deny status %d hdr Location '%s%s' if %s { path,url_dec -m len %d }",
 			to.Status, literal(to.To), query, matches, len(to.Path))
 		if to.Exact {
 			continue
@@ -54,14 +54,14 @@ func (w *writer) writeRedirects(r *Route) {
 
 		// Browsers read //host and /\host as another host.
 		w.rule(`set-var(txn.instar_rest) '%s,regsub("^[/\\\\]+","")' if %s`, pathAfter(to.Path), matches)
-		w.rule("return status %d hdr Location '%s/%%[var(txn.instar_rest)]%s' if %s",
+		w.rule("deny status %d hdr Location '%s/%%[var(txn.instar_rest)]%s' if %s",
 			to.Status, literal(strings.TrimRight(to.To, "/")), query, matches)
 	}
 }
 
 func (w *writer) writeMaintenance(r *Route) {
 	if r.Spec.Filters.Maintenance {
-		w.rule("return status 503 %s hdr Retry-After 60 unless { var(txn.instar_preview) -m reg ^[0-9]+$ }",
+		w.rule("deny status 503 %s hdr Retry-After 60 unless { var(txn.instar_preview) -m reg ^[0-9]+$ }",
 			w.page(r.Spec.Filters.MaintenancePage()))
 	}
 }
@@ -73,13 +73,13 @@ func (w *writer) writeBasicAuth(r *Route) {
 		w.refuse(503, "Authentication is not available right now.", "if TRUE")
 		return
 	}
-	w.refuse(401, "This needs a name and a password.", fmt.Sprintf("hdr WWW-Authenticate %s unless { http_auth(%s) }",
+	w.decline(401, "This needs a name and a password.", fmt.Sprintf("hdr WWW-Authenticate %s unless { http_auth(%s) }",
 		literal(`Basic realm="`+auth.Realm+`", charset="UTF-8"`), userList(auth)))
 }
 
 func (w *writer) writeStripPrefix(r *Route) {
 	prefix := r.Spec.Filters.StripPrefix
-	w.refuse(400, ambiguousText, "if "+isUnclear)
+	w.decline(400, ambiguousText, "if "+isUnclear)
 	w.rule("set-header X-Forwarded-Prefix %s if %s", literal(prefix), isBelow(prefix))
 	w.rule("set-var(txn.instar_rest) '%s'", pathAfter(prefix))
 	w.rule("set-path /%%[var(txn.instar_rest)] if %s", isBelow(prefix))

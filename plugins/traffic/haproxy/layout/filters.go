@@ -78,6 +78,11 @@ func (w *writer) refuse(status int, text, rest string) {
 	w.rule(`return status %d content-type text/plain string "%s\n" %s`, status, text, rest)
 }
 
+// decline is refuse for a filter. Filters answer with deny, because their backend counts that, unlike return.
+func (w *writer) decline(status int, text, rest string) {
+	w.rule(`deny status %d content-type text/plain string "%s\n" %s`, status, text, rest)
+}
+
 // literal returns a log format for a declared text. HAProxy interprets nothing in it.
 func literal(text string) string {
 	if text == "" {

@@ -64,7 +64,24 @@ type Slot struct {
 }
 
 // Count has the counters of a server.
-type Count struct{ Requests, Errors uint64 }
+type Count struct {
+	Requests, Errors uint64 // that have ended
+	Served, Declined uint64 // answers that have begun
+}
+
+// Plus returns the sum of two counts.
+func (c Count) Plus(d Count) Count {
+	return Count{c.Requests + d.Requests, c.Errors + d.Errors, c.Served + d.Served, c.Declined + d.Declined}
+}
+
+// Since returns what was counted after an earlier reading.
+func (c Count) Since(base Count) Count {
+	since := func(now, before uint64) uint64 { return now - min(now, before) }
+	return Count{
+		since(c.Requests, base.Requests), since(c.Errors, base.Errors),
+		since(c.Served, base.Served), since(c.Declined, base.Declined),
+	}
+}
 
 // Free reports whether the slot has no endpoint.
 func (s *Slot) Free() bool { return s.ID == "" }

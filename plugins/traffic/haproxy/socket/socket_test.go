@@ -72,10 +72,14 @@ func TestCutAnswer(t *testing.T) {
 }
 
 func TestTables(t *testing.T) {
-	servers, err := Servers("# pxname,svname,scur,stot,status,econ,eresp,hrsp_5xx,check_status,addr,wretr,wredis,\n" +
-		"b,s1,1,7,DRAIN 1/2,3,4,2,* L7OK,127.0.0.1:80,0,0,\nb,s2,0,9,UP,3,4,0,L4OK,[::1]:80,1,1,\n\n")
+	servers, err := Servers("# pxname,svname,scur,stot,status,econ,eresp,hrsp_5xx,check_status,addr,wretr,wredis," +
+		"hrsp_1xx,hrsp_2xx,hrsp_3xx,hrsp_4xx,dreq,\n" +
+		"b,s1,1,7,DRAIN 1/2,3,4,2,* L7OK,127.0.0.1:80,0,0,1,2,3,4,,\nb,s2,0,9,UP,3,4,0,L4OK,[::1]:80,1,1,,,,,,\n\n")
 	if err != nil || len(servers) != 2 {
 		t.Fatalf("%+v, %v", servers, err)
+	}
+	if s := servers[0]; s.Served != 3 || s.Declined != 7 || s.IsTCP || !servers[1].IsTCP {
+		t.Errorf("%+v", servers)
 	}
 	if s := servers[0]; s.Up() || !s.Draining() || s.Sessions != 1 || s.Total != 7 || s.Errors != 9 || s.Check != "L7OK" {
 		t.Errorf("%+v", s)
@@ -83,8 +87,9 @@ func TestTables(t *testing.T) {
 	if s := servers[1]; !s.Up() || s.Total != 7 || s.Errors != 7 || s.Address != "[::1]:80" {
 		t.Errorf("%+v", s)
 	}
-	quoted, err := Servers("# pxname,svname,scur,stot,status,econ,eresp,hrsp_5xx,check_status,addr,wretr,wredis,\n" +
-		"\"a \"\"b\"\", c\",s1,1,7,UP,0,0,0,\"\",127.0.0.1:80,0,0,\nb,s2,0,\n")
+	quoted, err := Servers("# pxname,svname,scur,stot,status,econ,eresp,hrsp_5xx,check_status,addr,wretr,wredis," +
+		"hrsp_1xx,hrsp_2xx,hrsp_3xx,hrsp_4xx,dreq,\n" +
+		"\"a \"\"b\"\", c\",s1,1,7,UP,0,0,0,\"\",127.0.0.1:80,0,0,0,0,0,0,,\nb,s2,0,\n")
 	if err != nil || len(quoted) != 1 || quoted[0].Backend != `a "b", c` || quoted[0].Check != "" ||
 		quoted[0].Address != "127.0.0.1:80" {
 		t.Errorf("%+v, %v", quoted, err)

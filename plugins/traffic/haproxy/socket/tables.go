@@ -19,6 +19,10 @@ type Server struct {
 	Total         uint64 // begun, without the attempts that were repeated
 	Errors        uint64 // 5xx answers, and connections or answers that failed
 	Unconnected   uint64 // the requests among Errors for which all attempts to connect have failed
+	Served        uint64 // answers with 1xx or 2xx; HAProxy counts them at their head
+	Declined      uint64 // answers with 3xx or 4xx
+	IsTCP         bool   // it has no statuses
+	Denied        uint64 // of a backend: the requests that its rules have answered
 }
 
 // Up reports whether the server gets requests, or would get them if it did not drain.
@@ -69,6 +73,8 @@ func Servers(text string) ([]Server, error) {
 			Sessions: int(number(current)), Total: number(total) - repeated, Unconnected: number(connectErrors),
 			// HAProxy's own 502, 503 and 504 are not among the answers of a server.
 			Errors: number(answers5xx) + number(connectErrors) + number(answerErrors),
+			Served: number(answers1xx) + number(answers2xx), Declined: number(answers3xx) + number(answers4xx),
+			IsTCP: cell(answers2xx) == "", Denied: number(denied),
 		}
 		servers = append(servers, s)
 	}
@@ -91,10 +97,16 @@ const (
 	address
 	retries
 	redispatches
+	answers1xx
+	answers2xx
+	answers3xx
+	answers4xx
+	denied
 )
 
 var columns = []string{
 	"pxname", "svname", "scur", "stot", "status", "econ", "eresp", "hrsp_5xx", "check_status", "addr", "wretr", "wredis",
+	"hrsp_1xx", "hrsp_2xx", "hrsp_3xx", "hrsp_4xx", "dreq",
 }
 
 // fields splits a line of comma-separated values. Values with a comma or a quote are in quotes.

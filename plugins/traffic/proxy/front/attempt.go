@@ -146,6 +146,8 @@ func (p *attempt) writePart(out []byte, done bool) bool {
 	if done && (p.pump == nil || p.pumpDone.Load()) {
 		// Before the last bytes are sent: a client that has them must not find the request in flight.
 		p.finishExchange(p.pump == nil || <-p.pump == nil)
+	} else {
+		p.x.beginStream()
 	}
 	if len(out) == 0 {
 		return true

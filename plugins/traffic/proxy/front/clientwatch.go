@@ -1,9 +1,12 @@
 package front
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // watch detects that the client disconnects while the endpoint has not answered yet, and ends the request then. Data
@@ -14,14 +17,15 @@ func (c *conn) watch() {
 		return
 	}
 	done, left := make(chan struct{}), make(chan struct{})
-	c.watching, c.left, c.gone = done, left, false
+	c.watching, c.left, c.goneAt = done, left, time.Time{}
+	closedAt := c.client.closedAt()
 	c.setReadBy(time.Time{})
 	go func() {
 		defer close(done)
 		n, err := c.nc.Read(c.in.Spare())
 		c.in.Added(n)
 		if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
-			c.gone = true
+			c.goneAt = cmp.Or(closedAt, time.Now())
 			close(left)
 			c.x.closeUpstream()
 		}
@@ -42,6 +46,29 @@ func (c *conn) unwatch() (gone bool) {
 		c.watching, c.left = nil, nil
 		c.setReadBy(time.Time{})
 	}
-	gone, c.gone = c.gone, false
-	return gone
+	if c.goneAt.IsZero() {
+		return false
+	}
+
+	c.x.noteClientLeft(c.goneAt)
+	c.goneAt = time.Time{}
+	return true
+}
+
+// closedAt returns when the client has closed its side; zero: it has not. A watch begins only after a second or two, so
+// only the kernel knows whether the client has left at once.
+func (c *client) closedAt() time.Time {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return time.Time{}
+	}
+
+	var at time.Time
+	_ = raw.Control(func(fd uintptr) { // fails only if the proxy has closed the connection
+		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+		if err == nil && info.State != unix.BPF_TCP_ESTABLISHED {
+			at = time.Now().Add(-time.Duration(info.Last_ack_recv) * time.Millisecond)
+		}
+	})
+	return at
 }

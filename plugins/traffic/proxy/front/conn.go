@@ -28,7 +28,7 @@ type conn struct {
 	x        exchange
 	watching chan struct{} // closed when the watcher has ended; nil: none
 	left     chan struct{} // closed when the client disconnects
-	gone     bool          // the same, for use after the watcher has ended
+	goneAt   time.Time     // when that was, for use after the watcher has ended; zero: it has not
 	readBy   time.Time     // the read deadline in force
 	write    deadline
 	served   int // requests so far; negative after an empty line
@@ -244,6 +244,7 @@ func (c *conn) dispatch() bool {
 	}
 	ask := route.ClaimOptions{Now: c.x.began, ClientGone: c.clientGone}
 	if !askPreview(&ask, c.req.Preview) {
+		r.CountOwn(route.Declined)
 		return c.refuse(noPreview)
 	}
 	defer c.x.flight.Reset()
@@ -259,6 +260,7 @@ func (c *conn) pass(rules *Rules, r *route.Route, ask route.ClaimOptions) bool {
 		return c.refuse(refused)
 	}
 	if options.MaxBody > 0 && c.req.Length > options.MaxBody {
+		r.CountOwn(route.Declined)
 		return c.refuse(c.x.withPages(tooLarge))
 	}
 	c.x.askCookies(&ask, &c.req, options)

@@ -31,12 +31,14 @@ type exchange struct {
 	isTCP  bool          // it is a connection of a TCP route
 	http2  bool          // the request needs an endpoint that speaks HTTP/2
 	safe   bool          // a safe method without a body: the request may be sent twice
-	failed bool          // the head of the answer reports an error of the endpoint
 	cookie string        // that the answer sets; empty: none
 	began  time.Time     // first byte of the request
 	first  time.Time     // first byte of the answer
 	headBy time.Time     // the deadline of the answer's head; zero: it has arrived
 	wait   time.Duration // for the head, from the end of the request
+	// reply is what the client has got so far, and isStream says that the route has counted that already.
+	reply    route.Reply
+	isStream bool
 	// passage is nil unless the route has filters.
 	passage *filter.Passage
 	// entry is nil unless there is an access log.
@@ -66,6 +68,7 @@ func (x *exchange) init(s *Server, patience time.Duration, closeClient, silent f
 func (x *exchange) begin(now time.Time) {
 	x.began, x.first, x.headBy, x.until = now, time.Time{}, time.Time{}, time.Time{}
 	x.passage = nil
+	x.reply, x.isStream = route.NoReply, false
 }
 
 // abort closes both connections; see route.Flight.
@@ -135,9 +138,15 @@ func (x *exchange) reach(r *route.Route, ask route.ClaimOptions, once bool) erro
 		err = x.connectPatiently(r, ask, once)
 	}
 
-	// A client that leaves while no endpoint accepts a connection has seen a failure, too.
-	if errors.Is(err, route.ErrUnreachable) || errors.Is(err, route.ErrClientGone) {
+	switch {
+	case errors.Is(err, route.ErrUnreachable):
 		x.flight.GiveUp()
+	case errors.Is(err, route.ErrNoPreview):
+		r.CountOwn(route.Declined)
+	// A client that leaves while no endpoint accepts a connection has seen a failure, too. Otherwise it was held.
+	case errors.Is(err, route.ErrClientGone) && !x.flight.GiveUp():
+		x.noteClientLeft(time.Now())
+		r.CountOwn(x.reply)
 	}
 	return err
 }
@@ -165,7 +174,7 @@ func (x *exchange) connect(ctx context.Context, r *route.Route, ask route.ClaimO
 	for {
 		if err := r.Claim(&x.flight, ask); err != nil {
 			if route.IsUnserved(err) {
-				r.CountUnserved()
+				r.CountOwn(route.Failed)
 			}
 			return err
 		}
@@ -179,7 +188,7 @@ func (x *exchange) connect(ctx context.Context, r *route.Route, ask route.ClaimO
 				ask.Now = time.Now()
 				if upstream.LocalFailure(err) {
 					x.flight.Unreached("")
-					r.CountUnserved()
+					r.CountOwn(route.Failed)
 					return err
 				}
 				x.unreached(err)
@@ -319,7 +328,7 @@ func (x *exchange) readHead(headRequest bool) error {
 func (x *exchange) body() *http1.Body {
 	x.headBy = time.Time{}
 	res := &x.up.Response
-	x.failed = isFailure(res) // now, because the body overwrites the head
+	x.reply = replyOf(res) // now, because the body overwrites the head
 	x.up.Body.ResetResponse(&x.up.Reader, res)
 	return &x.up.Body
 }
@@ -368,5 +377,6 @@ func (x *exchange) finish(o route.Outcome, keep bool) {
 		x.entry.Revision, x.entry.Instance = x.flight.Revision, x.flight.Endpoint.ID
 	}
 	x.detach(keep, o.Now)
+	o.Reply = x.reply
 	x.flight.Done(o)
 }

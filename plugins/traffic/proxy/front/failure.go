@@ -1,9 +1,14 @@
 package front
 
-import "github.com/instarhq/instar/plugins/traffic/proxy/http1"
+import (
+	"github.com/instarhq/instar/plugins/traffic/proxy/http1"
+	"github.com/instarhq/instar/plugins/traffic/proxy/route"
+)
 
 // hasFailed reports whether the complete answer counts as an error of the endpoint.
-func (x *exchange) hasFailed() bool { return x.failed || hasGRPCError(x.up.Body.Trailer) }
+func (x *exchange) hasFailed() bool {
+	return x.reply == route.Failed || hasGRPCError(x.up.Body.Trailer)
+}
 
 // isFailure reports whether the head of an answer says that the endpoint has failed. A gRPC call that fails before its
 // first message has the status in the head, and others have it in the trailer.

@@ -23,14 +23,21 @@ func (x *exchange) runFilter(r *route.Route, f *filter.Filter, from *peer, req *
 		return nil
 	}
 	x.passage = &filter.Passage{Request: *req, Client: from.client(req), Scheme: from.scheme(req)}
+	r.BeginFilter()
 	a := f.Run(x.passage)
+	r.EndFilter()
 	if a == nil {
 		return nil
 	}
-	if a.Cause != nil {
-		r.CountUnserved()
+
+	// An answer without a cause is what the route declares, also the 503 of its maintenance.
+	if a.Cause == nil {
+		r.CountOwn(route.Declined)
+		return (*filterAnswer)(a)
 	}
-	if a.Cause != nil && x.server.filterLogged.isDue() {
+
+	r.CountOwn(route.Failed)
+	if x.server.filterLogged.isDue() {
 		x.server.logger.Warn("the route refuses requests", "route", r.ID, "error", a.Cause)
 	}
 	return (*filterAnswer)(a)

@@ -228,6 +228,7 @@ func (s *stream) serve(settings *Settings) {
 		}
 		filtered = r
 		if options.MaxBody > 0 && s.req.Length > options.MaxBody {
+			r.CountOwn(route.Declined)
 			s.x.withPages(tooLarge).write(s.w)
 			s.linger()
 			return

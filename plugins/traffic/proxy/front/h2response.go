@@ -88,6 +88,9 @@ func (s *stream) relay(headRequest bool) error {
 			s.writeBy = now.Add(stallTimeout)
 			_ = s.control.SetWriteDeadline(s.writeBy)
 		}
+		if !body.Done() {
+			s.x.beginStream()
+		}
 		part := buf[:n]
 		if gzip {
 			part = packer.compress(part, body.Done())
@@ -157,6 +160,9 @@ func (s *stream) end(err error) {
 			s.linger()
 		}
 		return
+	}
+	if !early && s.r.Context().Err() != nil { // a client that leaves during its upload has not waited
+		s.x.noteClientLeft(time.Now())
 	}
 	aborted := client || s.x.wasAborted()
 	if !aborted {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"io"
 	"net"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -46,6 +48,7 @@ func (p *attempt) upgrade() error {
 	}
 	up := p.x.up
 	p.x.flight.MarkLongLived()
+	p.x.flight.BeginReply(route.Served)
 	t := tunnel{client: p.nc, up: up.Socket, linger: upgradeLinger, turns: &p.x.flight.Turns}
 	t.run(p.in.Bytes(), up.Reader.Bytes())
 	p.x.finish(route.Outcome{Now: time.Now()}, false)
@@ -73,6 +76,12 @@ func (l *Listener) serveTCP(c *client, conn net.Conn, r *route.Route) {
 	}
 	x.flight.MarkLongLived()
 	t := tunnel{client: conn, up: x.up.Socket, turns: &x.flight.Turns}
+	x.flight.BeginConnection()
+	t.asks = sync.OnceFunc(x.flight.AwaitReply)
+	t.answers = func() {
+		x.reply = route.Served
+		x.beginStream()
+	}
 	var header []byte
 	if x.passage != nil && x.passage.ProxyProtocol != 0 {
 		header = proxyheader.Header{
@@ -80,6 +89,11 @@ func (l *Listener) serveTCP(c *client, conn net.Conn, r *route.Route) {
 		}.Encode(x.passage.ProxyProtocol)
 	}
 	t.run(header, nil)
+
+	// Some protocols have no answers. So a client that ends the connection first has not abandoned it.
+	if x.reply == route.NoReply && t.endedFirst.Load() == byEndpoint && !x.wasAborted() {
+		x.reply = route.Declined
+	}
 	x.finish(route.Outcome{Now: time.Now()}, false)
 }
 
@@ -90,7 +104,16 @@ type tunnel struct {
 	up     net.Conn
 	linger time.Duration // for one direction after the other has ended; 0: no limit
 	turns  *route.Turns
+	// asks and answers are called before each piece from the client and from the endpoint; both may be nil.
+	asks, answers func()
+	endedFirst    atomic.Int32
 }
+
+// The values of tunnel.endedFirst.
+const (
+	byClient = 1 + iota
+	byEndpoint
+)
 
 // run copies until both directions have ended. fromClient and fromUp are bytes that were read ahead.
 func (t *tunnel) run(fromClient, fromUp []byte) {
@@ -99,12 +122,39 @@ func (t *tunnel) run(fromClient, fromUp []byte) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		t.copy(plain(t.up), plain(t.client), fromClient, t.turns.Ask, func() {})
+		t.copy(plain(t.up), plain(t.client), fromClient, t.beginQuestion, func() {})
 	}()
-	t.copy(plain(t.client), plain(t.up), fromUp, t.turns.BeginAnswer, t.turns.EndAnswer)
+	t.copy(plain(t.client), plain(t.up), fromUp, t.beginAnswer, t.turns.EndAnswer)
 	<-done
 	_ = t.up.Close()
 	_ = t.client.Close()
+}
+
+func (t *tunnel) beginQuestion() {
+	if t.asks != nil {
+		t.asks()
+	}
+	t.turns.Ask()
+}
+
+func (t *tunnel) beginAnswer() {
+	if t.answers != nil {
+		t.answers()
+	}
+	t.turns.BeginAnswer()
+}
+
+// noteEnd records which side has ended the tunnel. The copy from src has ended with err.
+func (t *tunnel) noteEnd(src net.Conn, err error) {
+	// An error of a write comes from the other side than src.
+	var op *net.OpError
+	isWrite := errors.As(err, &op) && op.Op == "write"
+
+	side := int32(byClient)
+	if (src == t.up) != isWrite {
+		side = byEndpoint
+	}
+	t.endedFirst.CompareAndSwap(0, side)
 }
 
 // plain returns the socket itself if there is no TLS, so that the kernel can copy the data.
@@ -120,6 +170,7 @@ func (t *tunnel) copy(dst, src net.Conn, ahead []byte, begin, end func()) {
 	if err == nil {
 		err = forward(dst, src, begin, end)
 	}
+	t.noteEnd(src, err)
 	if err == nil {
 		if half, ok := dst.(interface{ CloseWrite() error }); ok {
 			err = half.CloseWrite()

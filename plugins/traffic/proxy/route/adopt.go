@@ -20,6 +20,10 @@ func (r *Route) Adopt(f *Flight, key sdk.Endpoint) bool {
 	f.Turns.Ask() // its data is not seen, so it never counts as idle
 	e.link(f)
 
+	// CountAdopted has counted it, so it must not count as waiting, nor again at its end.
+	f.reply = Served
+	e.replying++
+
 	switch {
 	case e.expired, e.isOverdue:
 		f.Abort()
@@ -35,5 +39,6 @@ func (r *Route) CountAdopted(key sdk.Endpoint, n uint64) {
 	defer r.mu.Unlock()
 	if e := r.endpoints[key]; e != nil {
 		e.requests += n
+		e.replies[Served] += n
 	}
 }

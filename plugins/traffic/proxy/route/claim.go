@@ -85,6 +85,7 @@ func (r *Route) assign(f *Flight, ask ClaimOptions) error {
 	}
 	f.route, f.pool, f.Endpoint = r, p, e
 	f.Revision, f.Preview = p.revision, ask.Preview != 0
+	f.claimed = ask.Now
 	f.HTTP2 = r.options.HTTP2 || e.http2
 	e.link(f)
 	return nil

@@ -18,6 +18,8 @@ type Endpoint struct {
 	inFlight int
 	requests uint64
 	errors   uint64
+	replies  replies
+	replying int // flights that replies has already
 	latency  window
 	flights  Flight // sentinel of the ring of requests in flight
 
@@ -102,6 +104,7 @@ func (e *Endpoint) observe(now time.Time) sdk.EndpointObservation {
 	o := sdk.EndpointObservation{
 		ID: e.ID, Address: e.Address, State: sdk.EndpointUp,
 		InFlight: e.inFlight, Requests: e.requests, Errors: e.errors, Latency: e.latency.summary(now), Reason: e.problem,
+		Outcomes: e.outcomes(now),
 	}
 	switch {
 	case e.left:

@@ -15,7 +15,10 @@ type Flight struct {
 	HTTP2    bool  // the endpoint gets the request in HTTP/2
 	Turns    Turns // of a long-lived one
 
-	longLived  bool // see MarkLongLived
+	longLived  bool  // see MarkLongLived
+	reply      Reply // as which it is counted while it is open: see BeginReply
+	isUnasked  bool  // see BeginConnection
+	claimed    time.Time
 	route      *Route
 	pool       *pool
 	tried      []*Endpoint
@@ -28,6 +31,7 @@ type Outcome struct {
 	Failed bool // 5xx answer or transport error on the endpoint's side
 	// Aborted: the client has disconnected. This counts neither as a request nor as an error.
 	Aborted bool
+	Reply   Reply         // what the client has got, unless Failed
 	Latency time.Duration // from the first byte in to the first byte out; 0: there was none
 	Now     time.Time
 }
@@ -37,6 +41,7 @@ func (f *Flight) Done(o Outcome) {
 	r, e := f.route, f.Endpoint
 	r.mu.Lock()
 	e.unlink(f)
+	e.countEnd(f, o)
 	if !o.Aborted {
 		e.requests++
 	}
@@ -144,21 +149,23 @@ func (f *Flight) Unreached(reason string) (isNew bool) {
 
 // GiveUp counts a request for which no endpoint has accepted a connection, as one error of the last that it has tried.
 // A request that has tried none is not counted.
-func (f *Flight) GiveUp() {
+func (f *Flight) GiveUp() (isCounted bool) {
 	e := f.refused
 	if e == nil {
-		return
+		return false
 	}
 
 	f.route.mu.Lock()
 	defer f.route.mu.Unlock()
 	f.refused = nil
 	if e.left { // no observation shows its counters
-		f.route.unserved++
-		return
+		f.route.own[Failed]++
+		return true
 	}
 	e.requests++
 	e.errors++
+	e.replies[Failed]++
+	return true
 }
 
 // Reset prepares the flight for the next request, after one that was not released by Done.
@@ -170,6 +177,7 @@ func (f *Flight) Reset() {
 func (f *Flight) forget() {
 	f.Endpoint, f.pool = nil, nil
 	f.Preview, f.longLived = false, false
+	f.reply, f.isUnasked = NoReply, false
 	clear(f.tried)
 	f.tried = f.tried[:0]
 }

@@ -3,6 +3,7 @@ package route
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/instarhq/instar/plugins/traffic/proxy/filter"
@@ -41,8 +42,10 @@ type Route struct {
 	hold       *hold
 	waiting    waitQueue
 	gone       bool
-	looksIdle  bool // closeIdle has a timer
-	unserved   uint64
+	looksIdle  bool    // closeIdle has a timer
+	own        replies // of the requests that have ended without an endpoint
+
+	filtering atomic.Int64 // requests that are in a filter now
 }
 
 // New makes a route without pools.
@@ -201,7 +204,7 @@ func (r *Route) Options() *Options {
 func (r *Route) Observe(now time.Time) sdk.Observation {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	o := sdk.Observation{Route: r.ID, Generation: r.generation, Unserved: r.unserved}
+	o := sdk.Observation{Route: r.ID, Generation: r.generation, Unserved: r.own[Failed], Outcomes: r.ownOutcomes()}
 	if r.hold != nil {
 		o.Held = len(r.hold.waiting)
 	}
@@ -216,13 +219,6 @@ func (r *Route) Observe(now time.Time) sdk.Observation {
 		o.Draining = append(o.Draining, e.observe(now))
 	}
 	return o
-}
-
-// CountUnserved counts a request that has failed without an endpoint.
-func (r *Route) CountUnserved() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.unserved++
 }
 
 // CountLatencies returns the answers of each endpoint, by the time that they took.
