@@ -126,6 +126,10 @@ type PatchStep struct {
 	Packages []PackageChange `json:"packages,omitempty"`
 	// Left has vulnerabilities that a derived To still has, the worst first, each with the reason.
 	Left []string `json:"left,omitempty"`
+	// Result is that of Rollout, when the step has ended. Older members ignore it.
+	Result RolloutResult `json:"result,omitempty"`
+	// Retry: the step has failed during an outage of something else, so To may be tried again. Older members ignore it.
+	Retry bool `json:"retry,omitempty"`
 }
 
 // IsDeriving reports whether the step waits for the command that derives its replacement.
@@ -154,7 +158,7 @@ const (
 	StepRolling  PatchStepState = "rolling_out"
 	StepPatched  PatchStepState = "patched"
 	StepRefused  PatchStepState = "refused" // there is no replacement, or none that is better
-	StepFailed   PatchStepState = "failed"  // the service has returned to its previous artifact
+	StepFailed   PatchStepState = "failed"  // the service has returned to its previous artifact, or is broken
 	StepSkipped  PatchStepState = "skipped" // cancelled, or another client has changed the service
 
 	// Only nodes have these states, between ready and patched.

@@ -30,9 +30,11 @@ type Rollout struct {
 	// FromCount is the count of From: the service's count before the rollout, which it gets back if the rollout does
 	// not succeed.
 	FromCount int `json:"from_count,omitempty"`
-	// FromFailed: From has failed in its own rollout, and has only kept the traffic because no other revision could take
-	// it. Older members ignore it.
+	// FromFailed: From has never ended a bake well, and is known to fail. Older members ignore it.
 	FromFailed bool `json:"from_failed,omitempty"`
+	// LastGood is the last revision that has ended its bake without failing, if that is not From; 0: it is From, or there
+	// is none. Since level 15.
+	LastGood int `json:"last_good,omitempty"`
 	// Backoff delays replacements of the revision that is not active: To before the switch, From after it.
 	Backoff *Backoff `json:"backoff,omitempty"`
 	// Repeats counts how often instances of To ended in the same way before the switch; nil: never.
@@ -60,6 +62,8 @@ type Rollout struct {
 	Verdicts []Verdict `json:"verdicts,omitempty"`
 	// Evidence has the answers of To up to the last change of the rollout; nil: none are counted. Since level 14.
 	Evidence *Evidence `json:"evidence,omitempty"`
+	// Return is set if the rollout has taken its revision back by itself, after clients had reached it. Since level 15.
+	Return *RolloutReturn `json:"return,omitempty"`
 	// Others are the revisions that served beside From when this began, because it superseded a rolling rollout
 	// that was under way. Sorted.
 	Others []int `json:"others,omitempty"`

@@ -78,8 +78,8 @@ type RouteStatus struct {
 	Removed bool   `json:"removed,omitempty"` // the listener is closed
 	// Waiting is the time since when requests wait at a held route; zero: none do.
 	Waiting time.Time `json:"waiting,omitzero"`
-	// ErrorRate has, by revision, the share of failed answers since the pool was added. It is reported when it crosses
-	// the revision's MaxErrorRate.
+	// ErrorRate has, by revision, the share of failed requests in its rollout. It is reported when it crosses the
+	// revision's MaxErrorRate.
 	ErrorRate map[int]float64 `json:"error_rate,omitempty"`
 	// Answers are those of the latest rollout that has given requests to its new revision. Since level 14.
 	Answers RouteAnswers `json:"answers,omitzero"`

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
@@ -94,22 +95,25 @@ func (r *secretResource) ModifyPlan(
 
 func (r *secretResource) Create(ctx context.Context, req resource.CreateRequest, resp *resource.CreateResponse) {
 	put(ctx, req.Plan, &resp.State, &resp.Diagnostics, func(ctx context.Context, m *secretModel) error {
-		return r.names.create(core.KindSecret, m.Name.ValueString(), func() error { return r.setFrom(req.Config)(ctx, m) })
+		set := r.setFrom(req.Config, &resp.Diagnostics)
+		return r.names.create(core.KindSecret, m.Name.ValueString(), func() error { return set(ctx, m) })
 	})
 }
 
 func (r *secretResource) Update(ctx context.Context, req resource.UpdateRequest, resp *resource.UpdateResponse) {
-	put(ctx, req.Plan, &resp.State, &resp.Diagnostics, r.setFrom(req.Config))
+	put(ctx, req.Plan, &resp.State, &resp.Diagnostics, r.setFrom(req.Config, &resp.Diagnostics))
 }
 
 // setFrom sets the secret to the value in a configuration, since a plan does not have it.
-func (r *secretResource) setFrom(config tfsdk.Config) func(context.Context, *secretModel) error {
+func (r *secretResource) setFrom(
+	config tfsdk.Config, warnings *diag.Diagnostics,
+) func(context.Context, *secretModel) error {
 	return func(ctx context.Context, planned *secretModel) error {
 		var m secretModel
 		if diags := config.Get(ctx, &m); diags.HasError() {
 			return fmt.Errorf("%s: %s", diags[0].Summary(), diags[0].Detail())
 		}
-		if err := r.set(ctx, &m); err != nil {
+		if err := r.set(ctx, &m, warnings); err != nil {
 			return err
 		}
 		view, err := r.api.Secret(ctx, m.Name.ValueString())
@@ -118,7 +122,7 @@ func (r *secretResource) setFrom(config tfsdk.Config) func(context.Context, *sec
 	}
 }
 
-func (r *secretResource) set(ctx context.Context, m *secretModel) error {
+func (r *secretResource) set(ctx context.Context, m *secretModel, warnings *diag.Diagnostics) error {
 	value := core.NewSecretValue{Value: []byte(m.Value.ValueString()), Services: []string{}}
 	if diags := m.Services.ElementsAs(ctx, &value.Services, false); diags.HasError() {
 		return fmt.Errorf("services: %s", diags[0].Detail())
@@ -135,7 +139,7 @@ func (r *secretResource) set(ctx context.Context, m *secretModel) error {
 	if err != nil {
 		return err
 	}
-	return r.wait(ctx, applied.Rollouts)
+	return r.wait(ctx, applied.Rollouts, warnings)
 }
 
 func (r *secretResource) Read(ctx context.Context, req resource.ReadRequest, resp *resource.ReadResponse) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
@@ -74,12 +75,14 @@ func (*serviceResource) Schema(_ context.Context, _ resource.SchemaRequest, resp
 
 func (r *serviceResource) Create(ctx context.Context, req resource.CreateRequest, resp *resource.CreateResponse) {
 	put(ctx, req.Plan, &resp.State, &resp.Diagnostics, func(ctx context.Context, m *serviceModel) error {
-		return r.names.create(core.KindService, m.Name.ValueString(), func() error { return r.create(ctx, m) })
+		return r.names.create(core.KindService, m.Name.ValueString(), func() error {
+			return r.create(ctx, m, &resp.Diagnostics)
+		})
 	})
 }
 
 // create does not overwrite a service that serves. It accepts one that a failed or interrupted apply has left.
-func (r *serviceResource) create(ctx context.Context, m *serviceModel) error {
+func (r *serviceResource) create(ctx context.Context, m *serviceModel, diags *diag.Diagnostics) error {
 	view, err := r.api.Service(ctx, m.Name.ValueString(), 0)
 	if err != nil && !core.IsNotFound(err) {
 		return err
@@ -100,15 +103,17 @@ func (r *serviceResource) create(ctx context.Context, m *serviceModel) error {
 				"the service %s exists with another declaration; take it over with `terraform import`, or use another name", m.Name)
 		}
 	}
-	return r.apply(ctx, m)
+	return r.apply(ctx, m, diags)
 }
 
 func (r *serviceResource) Update(ctx context.Context, req resource.UpdateRequest, resp *resource.UpdateResponse) {
-	put(ctx, req.Plan, &resp.State, &resp.Diagnostics, r.apply)
+	put(ctx, req.Plan, &resp.State, &resp.Diagnostics, func(ctx context.Context, m *serviceModel) error {
+		return r.apply(ctx, m, &resp.Diagnostics)
+	})
 }
 
 // apply declares the service, waits until the new revision serves, and sets m.Revision.
-func (r *serviceResource) apply(ctx context.Context, m *serviceModel) error {
+func (r *serviceResource) apply(ctx context.Context, m *serviceModel, diags *diag.Diagnostics) error {
 	limit, err := m.waitLimit()
 	if err != nil {
 		return err
@@ -130,7 +135,7 @@ func (r *serviceResource) apply(ctx context.Context, m *serviceModel) error {
 	if err != nil {
 		return err
 	}
-	if err := r.wait(waiting, applied.Rollouts); err != nil {
+	if err := r.wait(waiting, applied.Rollouts, diags); err != nil {
 		return err
 	}
 	view, err := r.api.Service(ctx, m.Name.ValueString(), 0)

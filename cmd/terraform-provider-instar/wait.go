@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/hashicorp/terraform-plugin-framework/diag"
+
 	"github.com/instarhq/instar/core"
 )
 
@@ -36,8 +38,8 @@ func poll(ctx context.Context, isDone func() (bool, error)) error {
 	}
 }
 
-// wait returns when the new revisions serve, or with the reason why one does not.
-func (c *connection) wait(ctx context.Context, rollouts []string) error {
+// wait returns when the new revisions serve, or with the reason why one does not. It warns as `instar apply` does.
+func (c *connection) wait(ctx context.Context, rollouts []string, diags *diag.Diagnostics) error {
 	for _, id := range rollouts {
 		var view core.RolloutView
 		err := poll(ctx, func() (_ bool, err error) {
@@ -49,6 +51,10 @@ func (c *connection) wait(ctx context.Context, rollouts []string) error {
 		}
 		if !view.Rollout.Phase.Good() {
 			return rolloutError(id, &view.Rollout)
+		}
+		if r := &view.Rollout; r.Warning() != "" {
+			diags.AddWarning(fmt.Sprintf("Revision %d of service %s serves, but is %s", r.To, r.Service, r.Result()),
+				r.Warning())
 		}
 	}
 	return nil

@@ -136,7 +136,7 @@ func (e *Engine) planService(r state.Reader, declared *core.Declared) (core.Serv
 	}
 	if sp.Action != core.ActionNone {
 		sp.Warnings = slices.Concat(sp.Warnings, warnNotHeld(r, &d.Spec), support.WarnOfUnseenErrors(&d.Spec))
-		sp.Warnings = append(sp.Warnings, warnOfLeftData(r, &d)...)
+		sp.Warnings = slices.Concat(sp.Warnings, warnOfLeftData(r, &d), planning.WarnOfTakenBack(r, &sp, &d.Spec))
 		sp.Volumes = planning.DescribeVolumes(r, &d)
 		sp.Certificates = describeMissingCertificates(r, &d.Spec)
 	}

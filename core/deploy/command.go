@@ -150,9 +150,7 @@ func (s *ServiceTx) Scale(count int) (rollout.Change, error) {
 func (s *ServiceTx) Rollback(to int) (rollout.Change, error) {
 	service, by := s.View.Service.Name, &s.asked.requester
 	history := rolloutsOf(s.Tx, service)
-	for i := range history {
-		planning.AddSpec(s.Tx, s.View, history[i].From)
-	}
+	planning.AddGoals(s.Tx, s.View, history)
 	planning.AddSpec(s.Tx, s.View, to)
 	s.View.LacksRoom = planning.LacksRoom(s.Tx, service)
 	c, err := rollout.Rollback(*s.View, to, history, by.describe("rollback"), s.engine.now())

@@ -133,7 +133,7 @@ func recentDeploys(r Reader, svc *core.Service) (deployed, served, replaced []in
 		}
 		if rollout.Kind != core.RolloutRollback {
 			if len(deployed) == 0 {
-				replaced = note(replaced, rollout.From)
+				replaced = note(note(replaced, rollout.From), rollout.LastGood)
 			}
 			deployed = note(deployed, rollout.To)
 		}

@@ -59,22 +59,30 @@ func SourceView(r Reader, source core.Source) core.SourceView {
 // CommitOutcome summarises the rollouts of an applied commit. The message never has output of instances, because forges
 // show it.
 func CommitOutcome(r Reader, applied *core.AppliedCommit) (_ core.SourceState, message string) {
-	var running, superseded []string
+	var running, superseded, doubtful []string
 	for _, id := range applied.Rollouts {
 		rollout, exists := Rollouts.Get(r, id)
-		switch {
-		case !exists, rollout.Phase.Good():
-		case rollout.Phase == core.RolloutSuperseded:
-			superseded = append(superseded, id)
-		case rollout.Phase.Over():
-			return core.SourceFailed, fmt.Sprintf("rollout %s has failed; for the cause: instar rollout show %s", id, id)
-		default:
+		switch result := rollout.Result(); {
+		case !exists:
+		case result == core.ResultPending:
 			running = append(running, id)
+		case result == core.ResultSuperseded:
+			superseded = append(superseded, id)
+		case result == core.ResultDoubtful:
+			doubtful = append(doubtful, id)
+		case result == core.ResultBroken:
+			return core.SourceFailed, fmt.Sprintf(
+				"rollout %s has failed, and its revision still has the traffic: instar rollout show %[1]s", id)
+		case result == core.ResultUndone:
+			return core.SourceFailed, fmt.Sprintf("rollout %s has failed; for the cause: instar rollout show %s", id, id)
 		}
 	}
 	switch {
 	case len(running) > 0:
 		return core.SourceRollingOut, "rolling out " + strings.Join(running, ", ")
+	case len(doubtful) > 0:
+		return core.SourceApplied, fmt.Sprintf("commit %s is applied, with a warning: instar rollout show %s",
+			applied.Commit.Short(), doubtful[0])
 	case len(superseded) > 0:
 		return core.SourceApplied, "a later change has superseded rollout " + strings.Join(superseded, ", ")
 	}

@@ -225,26 +225,33 @@ func TestBrokenReleaseOfAnEnvironmentIsTakenBackBesideADeadNode(t *testing.T) {
 	}
 }
 
+// pusher returns a function that commits the shop with a status and more blocks.
+func (s *readmeShop) pusher(server *gittest.Server) func(status int, more string) {
+	// A repository has no artifacts, so the users of the instances run the program where it is.
+	harness.FailOn(s.T, os.Chmod(filepath.Dir(s.dir), 0o755))
+	return func(status int, more string) {
+		text := strings.NewReplacer(
+			`artifact { source = "./shop" }`, more,
+			`["./shop",`, fmt.Sprintf(`[%q, "-status=%d",`, s.dir+"/shop/mirror", status),
+		).Replace(s.declaration)
+		server.Push("Release the shop", gittest.Files{"shop.hcl": text})
+	}
+}
+
+func followSource(c *harness.Cluster, server *gittest.Server) {
+	c.Helper()
+	c.SetSecretValue("git-token", gittest.Token)
+	c.Must("source", "apply", "-yes", harness.DeclarationFile(c.T, fmt.Sprintf(
+		"source \"git\" \"infra\" {\n url = %q\n ca = %q\n credentials = \"git-token\"\n }", server.URL, server.CA)))
+}
+
 func TestBrokenCommitIsTakenBack(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
 	c, server := harness.NewCluster(t), gittest.New(t)
-	shop := newReadmeShop(t, c.Listen)
-
-	// A repository has no artifacts, so the users of the instances run the program where it is.
-	harness.FailOn(t, os.Chmod(filepath.Dir(shop.dir), 0o755))
-	push := func(status int, more string) {
-		text := strings.NewReplacer(
-			`artifact { source = "./shop" }`, more,
-			`["./shop",`, fmt.Sprintf(`[%q, "-status=%d",`, shop.dir+"/shop/mirror", status),
-		).Replace(shop.declaration)
-		server.Push("Release the shop", gittest.Files{"shop.hcl": text})
-	}
-
+	push := newReadmeShop(t, c.Listen).pusher(server)
 	push(200, noBake)
-	c.SetSecretValue("git-token", gittest.Token)
-	c.Must("source", "apply", "-yes", harness.DeclarationFile(t, fmt.Sprintf(
-		"source \"git\" \"infra\" {\n url = %q\n ca = %q\n credentials = \"git-token\"\n }", server.URL, server.CA)))
+	followSource(c, server)
 
 	push(500, "")
 	visitDuring(func() { c.WantExit(1, "revision 2 failed", "source", "sync", "infra") }, c.Listen)

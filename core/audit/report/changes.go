@@ -122,6 +122,9 @@ func (e entry) addRollout() {
 	if r.From == 0 {
 		values["revisions"] = fmt.Sprintf("%d, the first", r.To)
 	}
+	if r.Phase.Good() && r.Result() != core.ResultGood {
+		values["outcome"], values["failure"] = "took over, "+string(r.Result()), r.Warning()
+	}
 	if r.Failure != nil {
 		values["failure"] = core.WithoutExcerpts(r.Failure.Message)
 	}

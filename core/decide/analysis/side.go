@@ -56,6 +56,18 @@ func NewSide(load *measure.Load, service string, revision int) Side {
 	return s
 }
 
+// NewServingSide is NewSide for the revision that has all the traffic. The requests that have failed without reaching
+// an instance count for it, as they do in core/decide/answers.
+func NewServingSide(load *measure.Load, service string, revision int) Side {
+	s := NewSide(load, service, revision)
+	for _, rate := range load.Unserved[service] {
+		unserved := rate.PerSecond * measure.Step.Seconds()
+		s.Requests += unserved
+		s.Errors += unserved
+	}
+	return s
+}
+
 // lengthOf returns the time that a point covers: a step, or a minute for older ones.
 func lengthOf(points []measure.Point, i int) time.Duration {
 	switch {

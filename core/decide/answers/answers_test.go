@@ -9,6 +9,8 @@ import (
 
 func failed(errors, of uint64) core.Answers { return core.Answers{Requests: of, Errors: errors} }
 
+var second = answers.Release{From: 1, To: 2}
+
 func TestJudge(t *testing.T) {
 	type both = core.ComparedAnswers
 	bake := func(fresh, latestOld core.Answers) answers.Sum {
@@ -41,8 +43,8 @@ func TestJudge(t *testing.T) {
 			answers.Sum{Total: both{New: failed(20, 30), Old: failed(400, 600)}, LatestOld: healthy}, core.ConcernBothFail,
 		},
 	} {
-		if got, compared := c.sum.Judge(); got != c.want {
-			t.Errorf("%s: %q by %+v, want %q", name, got, compared, c.want)
+		if got := c.sum.Judge(second); got.Concern != c.want {
+			t.Errorf("%s: %q by %+v, want %q", name, got.Concern, got.Compared, c.want)
 		}
 	}
 }
@@ -56,7 +58,7 @@ func TestJudgeQuotesTheStepOnlyIfTheTotalShowsLess(t *testing.T) {
 	} {
 		for _, old := range []core.Answers{failed(0, 30), failed(30, 30)} {
 			sum := answers.Sum{Total: both{New: c.total}, InStep: both{New: c.inStep}, LatestOld: old}
-			if _, compared := sum.Judge(); compared.New != c.want {
+			if compared := sum.Judge(second).Compared; compared.New != c.want {
 				t.Errorf("%s, after %+v: it quotes %+v, want %+v", name, old, compared.New, c.want)
 			}
 		}

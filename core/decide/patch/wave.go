@@ -1,6 +1,7 @@
 package patch
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -11,11 +12,19 @@ import (
 // keptPlan is the time for which a planned patch can be started.
 const keptPlan = 7 * 24 * time.Hour
 
+// Retries is how often an artifact is tried again after outages of something else, each time after RetryAfter. A
+// release that breaks the old revision, too, looks like such an outage.
+const (
+	Retries    = 2
+	RetryAfter = time.Hour
+)
+
 // Situation is the current state that a step depends on.
 type Situation struct {
 	Serves  core.Digest    // the only serving artifact; empty: none, or the service does not exist
 	Busy    string         // reason why no rollout can start now
 	Rollout *core.Rollout  // the rollout of the step
+	Outages int            // how many rollouts of the artifact To have met an outage
 	Spec    core.PatchSpec // the service's patch block
 	Was, Is Contents       // the contents of the artifacts From and To
 	After   []string       // the services that go first, because this one is the primary of their ensemble
@@ -51,6 +60,7 @@ func Advance(
 		}
 		if s.State == core.StepRolling {
 			rolling++
+			wake = earlier(wake, watchedUntil(situations[i].Rollout))
 		}
 		if s.State.Over() {
 			over++
@@ -133,21 +143,42 @@ func follow(s *core.PatchStep, now *Situation, p *core.Patch, at time.Time) {
 			s.State, s.Note = core.StepRefused, CannotDerive+why
 		}
 	case core.StepRolling:
-		r := now.Rollout
-		switch {
-		case r == nil:
-			s.State, s.Note = core.StepSkipped, "the service has been deleted"
-		case r.Phase.Good():
-			s.State = core.StepPatched
-		case r.Phase == core.RolloutSuperseded:
-			s.State, s.Note = core.StepSkipped, "another change of the service has taken its place"
-		case r.Phase.Over():
-			s.State, s.Note = core.StepFailed, "rollout "+r.ID()+" "+r.Phase.String()
-			if r.Failure != nil {
-				s.Note += ": " + r.Failure.Message
-			}
-		}
+		followRollout(s, now, at)
 	}
+}
+
+// followRollout ends a step with the result of its rollout.
+func followRollout(s *core.PatchStep, now *Situation, at time.Time) {
+	r := now.Rollout
+	if r == nil {
+		s.State, s.Note = core.StepSkipped, "the service has been deleted"
+		return
+	}
+	if r.Result() == core.ResultPending || at.Before(watchedUntil(r)) {
+		return
+	}
+
+	s.Result = r.Result()
+	switch {
+	case s.Result == core.ResultSuperseded:
+		s.State, s.Note = core.StepSkipped, "another change of the service has taken its place"
+	case !s.Result.IsFailure():
+		s.State, s.Note = core.StepPatched, r.Warning()
+	case r.Failure == nil:
+		s.State, s.Note = core.StepFailed, cmp.Or(r.Warning(), "rollout "+r.ID()+" "+r.Phase.String())
+	default:
+		s.State, s.Note = core.StepFailed, "rollout "+r.ID()+" "+r.Phase.String()+": "+r.Failure.Message
+		s.Retry = r.HasMetOutage() && now.Outages <= Retries
+	}
+}
+
+// watchedUntil returns the latest time at which it is known whether an outage was the cause of a rollback; zero: it is
+// known, or there was none. r may be nil.
+func watchedUntil(r *core.Rollout) time.Time {
+	if r == nil || !r.Phase.Over() || !r.WatchesReturn() {
+		return time.Time{}
+	}
+	return r.EndedAt.Add(2 * core.ReturnWatch) // the leader needs a moment to store the result
 }
 
 // judge decides whether the replacement of a step may be rolled out.

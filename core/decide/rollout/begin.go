@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -99,6 +100,7 @@ func Begin(v View, start Start, now time.Time) (Change, error) {
 			return Change{}, err
 		}
 	}
+	inheritLastGood(&v, c.Begun, cmp.Or(c.Ended, v.Rollout), now)
 	c.Begun.Steps = compileSteps(&v, c.Begun)
 	enterPhase(c.Begun, phase, start.Reason, now)
 	return c, nil
@@ -170,7 +172,7 @@ func HasFailedBake(v *View) bool {
 // replaced it pass that on.
 func hasActiveFailed(v *View) bool {
 	if r := v.Rollout; r != nil && r.From == v.Service.Active {
-		return r.FromFailed
+		return r.FromFailed && r.LastGood == 0 // otherwise inheritLastGood decides
 	}
 	return HasFailedBake(v)
 }

@@ -16,13 +16,18 @@ import (
 // the revision that has replaced it.
 func canStayWarm(s *core.Spec) bool { return len(s.Routes) > 0 }
 
-// keepWarm keeps the old revision of rollout r warm when another rollout supersedes r after its switch. It stays until
-// the next switch, because the next revision may be bad.
+// keepWarm keeps the old revision of rollout r warm when another rollout supersedes r after its switch. The next
+// revision may be bad, too.
 func keepWarm(v *View, s *core.Service, r *core.Rollout, now time.Time) {
 	switched := r.Phase == core.RolloutSwitching || r.Phase == core.RolloutBaking
-	if switched && r.Current().Keep && canStayWarm(v.spec(r.From)) {
-		s.Previous, s.KeepUntil = r.From, now.Add(v.spec(r.To).Rollout.KeepPrevious.Std())
+	if !switched || !r.Current().Keep || !canStayWarm(v.spec(r.From)) {
+		return
 	}
+
+	if isLastGoodWarm := r.LastGood != 0 && s.Previous == r.LastGood; !isLastGoodWarm {
+		s.Previous = r.From
+	}
+	s.KeepUntil = now.Add(v.spec(r.To).Rollout.KeepPrevious.Std())
 }
 
 // expireWarm ends the warm revision at its time, or earlier if it blocks a port that the next one needs. The step
@@ -32,7 +37,9 @@ func (p *planner) expireWarm() {
 	if p.service.Previous == 0 || r != nil && r.Phase == core.RolloutRetiring {
 		return
 	}
-	if until := p.service.KeepUntil; p.now.Before(until) && !p.isPortBlocked(r) {
+	isLastGood := r != nil && r.LastGood == p.service.Previous // no other revision has proved good yet
+	isKept := isLastGood || p.now.Before(p.service.KeepUntil)
+	if until := p.service.KeepUntil; isKept && !p.isPortBlocked(r) {
 		p.wakeAt(until)
 		return
 	}

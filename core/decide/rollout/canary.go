@@ -14,6 +14,7 @@ import (
 // canary executes one step: both revisions serve, until its time has passed or an operator ends it.
 func (p *planner) canary(r *core.Rollout) (entered bool) {
 	if why := p.canaryFailure(r); why != nil {
+		p.beginWatch(r)
 		return !p.waitForOld(r, why) && p.fail(r, why)
 	}
 	step, share := r.Current(), fmt.Sprintf("revision %d gets %d %% of the requests", r.To, r.Current().Weight)
@@ -68,7 +69,7 @@ func (p *planner) canaryFailure(r *core.Rollout) *core.Failure {
 	if f := p.servingFailure(r.To); f != nil {
 		return f
 	}
-	if f := p.errorRateFailure(r); f != nil {
+	if f := p.answersFailure(r); f != nil {
 		return f
 	}
 	if f := p.analysisFailure(r); f != nil {

@@ -72,8 +72,10 @@ func TestSupersede(t *testing.T) {
 				t.Errorf("%v of revision %d should run, %d is warm", other, 3-from, w.service.Previous)
 			}
 			until(t, w, core.RolloutSwitching)
-			if len(w.live(3-from)) > 0 || w.service.Previous != 0 {
-				t.Errorf("%v of revision %d should run after the switch", w.live(3-from), 3-from)
+			// If revision 2 has not ended its bake, revision 1 stays through that of revision 3.
+			isLastGood := from == 2 && ended == core.RolloutSuperseded
+			if len(w.live(3-from)) > 0 != isLastGood || (w.service.Previous != 0) != isLastGood {
+				t.Errorf("%v of revision %d run after the switch", w.live(3-from), 3-from)
 			}
 			wantEnd(t, w, 3, 3)
 		})

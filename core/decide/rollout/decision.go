@@ -108,6 +108,8 @@ func (p *planner) setVerb() {
 		}
 	case d.Rollout != nil && isAlarm(d.Rollout.Evidence) && !isAlarm(p.v.Rollout.Evidence):
 		d.Verb, d.Reason = core.VerbRolloutJudge, d.Rollout.Evidence.Warning
+	case d.Rollout != nil && p.v.Rollout.WatchesReturn() && !d.Rollout.WatchesReturn():
+		d.Verb, d.Reason = core.VerbRolloutJudge, describeReturn(d.Rollout)
 	case d.RollCall:
 		d.Verb, d.Reason = core.VerbInstanceRollCall, p.service.Name+" is about to stop"
 	case len(d.Routes) > 0:

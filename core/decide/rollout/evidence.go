@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/answers"
+	"github.com/instarhq/instar/core/decide/undo"
 )
 
 // A revision can pass its health check and fail its clients. So the agents count the answers in every rollout, and a
@@ -16,39 +18,77 @@ import (
 type Counting struct {
 	// IsComplete: all nodes report answers. While one is too old for that, the sums would mislead.
 	IsComplete bool
+	// HasOutcomes: all nodes also report the requests without an answer, and TCP connections.
+	HasOutcomes bool
 	// DataRisk says why a rollback could hurt data: "it writes to volume db/data"; empty: it cannot.
 	DataRisk string
+	// Obstacle returns what would refuse a rollback to a revision; nil: nothing would.
+	Obstacle func(goal int, now time.Time) *undo.Obstacle
 }
 
-// judgeAnswers returns the evidence of a rollout, and a failure if the traffic must return because of it. The evidence
-// is nil if no answers are counted.
-func (p *planner) judgeAnswers(r *core.Rollout) (*core.Evidence, *core.Failure) {
-	if !p.v.hasCountedRoute(r.To) {
-		return nil, nil
+// answersFailure returns a failure if the traffic must return because of what the clients of To get.
+func (p *planner) answersFailure(r *core.Rollout) *core.Failure {
+	if !p.v.Counting.IsComplete {
+		return p.reportedRateFailure(r)
 	}
 
-	sum := p.v.sumAnswers(r)
-	concern, compared := sum.Judge()
-	evidence := &core.Evidence{New: sum.Total.New, Old: compared.Old, Concern: concern}
-	if concern == "" {
-		return evidence, nil
+	j := p.v.judge(r)
+	if j == nil || !p.mustTakeBack(r, j) {
+		return nil
+	}
+	return &core.Failure{Message: j.facts}
+}
+
+// reportedRateFailure applies max_error_rate while a member is older than level 14, and so reports only its own rate.
+func (p *planner) reportedRateFailure(r *core.Rollout) *core.Failure {
+	limit := p.v.spec(r.To).Rollout.MaxErrorRate
+	for i := range p.v.Routes {
+		route := &p.v.Routes[i]
+		for j := range route.Statuses {
+			s := &route.Statuses[j]
+			if rate := s.ErrorRate[r.To]; limit > 0 && rate > limit && s.Generation >= route.Generation {
+				return &core.Failure{Message: fmt.Sprintf(
+					"route %s at %s/%s: %.2f %% of the answers of revision %d are errors, %.2f %% are allowed",
+					route.Name, s.Node, s.Target, 100*rate, r.To, 100*limit)}
+			}
+		}
+	}
+	return nil
+}
+
+// judgement is the verdict on the answers of a rollout so far.
+type judgement struct {
+	action   answers.Action
+	evidence core.Evidence
+	facts    string // the numbers of both revisions
+}
+
+// judge returns nil if no answers are counted.
+func (v *View) judge(r *core.Rollout) *judgement {
+	if !v.hasCountedRoute(r.To) {
+		return nil
 	}
 
-	facts := describeErrors(r, compared, sum.Total.New)
+	sum := v.sumAnswers(r)
+	release := answers.Release{
+		From: r.From, To: r.To, Limit: v.spec(r.To).Rollout.MaxErrorRate, IgnoresErrors: v.Service.IgnoreErrors,
+	}
+	verdict := sum.Judge(release)
+	return &judgement{
+		action: verdict.Action, facts: sum.Describe(&verdict, release),
+		evidence: core.Evidence{New: sum.Total.New, Old: verdict.Compared.Old, Concern: verdict.Concern, Silent: sum.Silent},
+	}
+}
+
+func (p *planner) mustTakeBack(r *core.Rollout, j *judgement) bool {
+	isSafe := r.From != 0 && !p.isOldDown(r) && p.v.Counting.DataRisk == ""
 	switch {
-	case r.From == 0 || r.Kind == core.RolloutRollback || concern == core.ConcernBothFail:
-		evidence.Warning = facts
-	case p.isOldDown(r):
-		evidence.Warning = fmt.Sprintf("%s; revision %d has no healthy instance to return to", facts, r.From)
-	case concern == core.ConcernMoreErrors || p.hasOwnLimit(r):
-		evidence.Warning = facts + "; to roll back: " + p.v.rollbackCommand(r)
-	case p.v.Counting.DataRisk != "":
-		evidence.Warning = fmt.Sprintf("%s. It is not rolled back, because %s. If revision %d can work with that data: %s",
-			facts, p.v.Counting.DataRisk, r.From, p.v.rollbackCommand(r))
-	default:
-		return evidence, &core.Failure{Message: facts}
+	case r.Kind == core.RolloutRollback:
+		return false
+	case j.action == answers.TakeBackSafe:
+		return isSafe
 	}
-	return evidence, nil
+	return j.action == answers.TakeBack
 }
 
 // isOldDown reports whether the old revision should have healthy instances, and has none. A rollback would wait for
@@ -57,11 +97,42 @@ func (p *planner) isOldDown(r *core.Rollout) bool {
 	return r.Current().Keep && r.FromCount > 0 && p.group(r.From).healthy() == 0
 }
 
-// hasOwnLimit reports whether the declaration says which errors end the current step.
-func (p *planner) hasOwnLimit(r *core.Rollout) bool {
-	declared := &p.v.spec(r.To).Rollout
-	hasAnalysis := declared.Analysis != nil || r.Current().Analysis != nil
-	return p.service.IgnoreErrors || declared.MaxErrorRate > 0 || hasAnalysis
+// warn returns the warning for a revision that keeps its traffic in spite of a concern. r has the evidence.
+func (p *planner) warn(r *core.Rollout, j *judgement) string {
+	goal := undo.Goal(r)
+	isNoBetter := goal == r.From && j.evidence.Concern == core.ConcernBothFail
+	switch {
+	case goal == 0 || r.Kind == core.RolloutRollback || isNoBetter:
+		return j.facts
+	case goal == r.From && p.isOldDown(r):
+		return fmt.Sprintf("%s; revision %d has no healthy instance to return to", j.facts, r.From)
+	}
+
+	text, command := j.facts, undo.AdvisedCommand(r, p.v.ensembleName(r))
+	sparesData := j.action == answers.TakeBackSafe && p.v.Counting.DataRisk != ""
+	if sparesData {
+		text += ". It is not rolled back, because " + p.v.Counting.DataRisk
+	}
+
+	var obstacle *undo.Obstacle
+	if p.v.Counting.Obstacle != nil {
+		obstacle = p.v.Counting.Obstacle(goal, p.now)
+	}
+	switch {
+	case obstacle != nil:
+		return text + ". " + obstacle.Advise(goal, command)
+	case sparesData:
+		return fmt.Sprintf("%s. If revision %d can work with that data: %s", text, goal, command)
+	}
+	return text + "; to roll back: " + command
+}
+
+// ensembleName returns the name of the ensemble to which the new revision belongs; empty: none.
+func (v *View) ensembleName(r *core.Rollout) string {
+	if v.spec(r.To).Ensemble == nil {
+		return ""
+	}
+	return v.declaredName()
 }
 
 // keepEvidence stores the evidence in the rollout. New numbers alone are worth no record, so they wait for another
@@ -71,21 +142,25 @@ func (p *planner) keepEvidence() {
 	if r == nil || !isEvidenceOpen(stored) {
 		return
 	}
-
-	evidence, _ := p.judgeAnswers(stored)
-	if evidence == nil {
+	j := p.v.judge(stored)
+	if j == nil {
 		return
-	}
-	if r.LeadsTo() != r.To {
-		evidence.Warning = "" // the traffic returns already
 	}
 
 	// The statuses of a route are deleted with it, and those of a node with that.
+	evidence := &j.evidence
 	if r.Evidence != nil && r.Evidence.New.Requests > evidence.New.Requests {
 		evidence.New = r.Evidence.New
 	}
 	if r.Evidence != nil && !stored.CountsAnswers() {
 		evidence.Concern, evidence.Old = r.Evidence.Concern, r.Evidence.Old
+	}
+	noteOldFailing(r, evidence.Old)
+
+	if evidence.Concern != "" && r.LeadsTo() == r.To {
+		judged := *r
+		judged.Evidence = evidence
+		evidence.Warning = p.warn(&judged, j)
 	}
 
 	isNews := isAlarm(evidence) && !isAlarm(r.Evidence) && r.Suspended == ""
@@ -107,54 +182,55 @@ func isAlarm(e *core.Evidence) bool {
 // closeEvidence stores the latest numbers in a rollout that a newer one supersedes. Its warning is dropped, because the
 // command in it would now undo the newer one.
 func closeEvidence(v *View, ended *core.Rollout) {
-	if v.Rollout.CountsAnswers() && v.hasCountedRoute(ended.To) {
-		sum := v.sumAnswers(v.Rollout)
-		concern, compared := sum.Judge()
-		ended.Evidence = &core.Evidence{New: sum.Total.New, Old: compared.Old, Concern: concern}
+	if j := v.judge(v.Rollout); j != nil && v.Rollout.CountsAnswers() {
+		ended.Evidence = &j.evidence
 	}
 }
 
-// hasCountedRoute reports whether a data plane counts HTTP requests to a revision.
+// hasCountedRoute reports whether a data plane counts requests to a revision.
 func (v *View) hasCountedRoute(revision int) bool {
 	return v.Counting.IsComplete && slices.ContainsFunc(v.spec(revision).Routes, func(route core.RouteSpec) bool {
-		isDirect := route.Link != nil && v.spec(revision).PortNamed(route.Port).Direct
-		return route.Protocol == core.ProtocolHTTP && !isDirect &&
-			slices.ContainsFunc(v.targetsOf(&route), func(t *Target) bool { return !t.CountsNothing })
+		return len(v.countingTargets(revision, &route)) > 0
 	})
+}
+
+// countingTargets returns the targets that count the requests of a route for a revision.
+func (v *View) countingTargets(revision int, route *core.RouteSpec) []*Target {
+	isKnownProtocol := v.Counting.HasOutcomes || route.Protocol == core.ProtocolHTTP
+	if !isKnownProtocol || !answers.IsJudged(v.spec(revision), route) {
+		return nil
+	}
+	return slices.DeleteFunc(v.targetsOf(route), func(t *Target) bool { return t.CountsNothing })
 }
 
 // sumAnswers adds up the reports of all routes and nodes. What a node has reported before it died still counts.
 func (v *View) sumAnswers(r *core.Rollout) (sum answers.Sum) {
 	for i := range v.Routes {
-		for j := range v.Routes[i].Statuses {
-			if report := &v.Routes[i].Statuses[j].Answers; report.Rollout == r.ID() {
-				sum.Add(report, r.CurrentIndex())
+		route := &v.Routes[i]
+		for j := range route.Statuses {
+			s := &route.Statuses[j]
+			if s.Answers.Rollout != r.ID() {
+				continue
+			}
+
+			sum.Add(route.Name, &s.Answers, r.CurrentIndex())
+			if v.Counting.HasOutcomes && v.isSilent(s) {
+				sum.Silent++
 			}
 		}
 	}
 	return sum
 }
 
-// describeErrors quotes the compared answers. They are fewer than the total if only the current step shows the fault.
-func describeErrors(r *core.Rollout, c core.ComparedAnswers, total core.Answers) string {
-	of := "of"
-	if c.New.Requests < total.Requests {
-		of = "of its last"
+// isSilent reports whether a data plane may have requests that its status lacks.
+func (v *View) isSilent(s *core.RouteStatus) bool {
+	if v.Nodes[s.Node].Off || s.Removed {
+		return false
 	}
 
-	text := fmt.Sprintf("revision %d failed %d %s %d requests", r.To, c.New.Errors, of, c.New.Requests)
-	if r.From == 0 || c.Old.Requests == 0 {
-		return text
-	}
-	return fmt.Sprintf("%s, and revision %d failed %d of %d", text, r.From, c.Old.Errors, c.Old.Requests)
-}
-
-func (v *View) rollbackCommand(r *core.Rollout) string {
-	if r.Environment != nil {
-		return "instar rollback -environment " + r.Environment.Name
-	}
-	if v.spec(r.To).Ensemble != nil { // its members may number their revisions differently
-		return "instar rollback " + v.declaredName()
-	}
-	return fmt.Sprintf("instar rollback %s -to %d", r.Service, r.From)
+	isReporting := slices.ContainsFunc(v.Targets, func(t Target) bool {
+		isSame := t.Node == s.Node && t.Driver == s.Driver && t.Name == s.Target
+		return isSame && t.Healthy
+	})
+	return !isReporting || v.Nodes[s.Node].State != NodeReady
 }

@@ -62,7 +62,6 @@ func TestBrokenReleaseThatMustStayWarnsOnce(t *testing.T) {
 	}{
 		"max_error_rate = 0": {func(v *rollout.View) { v.Service.IgnoreErrors = true }, true},
 		"max_error_rate = 1": {func(v *rollout.View) { v.Specs[2].Rollout.MaxErrorRate = 1 }, true},
-		"an analysis":        {func(v *rollout.View) { v.Specs[2].Rollout.Analysis = &core.AnalysisSpec{} }, true},
 		"a migration":        {func(v *rollout.View) { v.Counting.DataRisk = "a task has run" }, true},
 		"a rollback":         {func(v *rollout.View) { v.Rollout.Kind = core.RolloutRollback }, false},
 		"the old revision is down": {func(v *rollout.View) {

@@ -86,6 +86,7 @@ func (p *planner) rollBack(r *core.Rollout) (entered bool) {
 	if why == nil {
 		return false
 	}
+	p.beginWatch(r)
 	if !p.mayRollBack(r, why) {
 		return false
 	}
@@ -134,7 +135,7 @@ func (p *planner) rollbackCause(r *core.Rollout) *core.Failure {
 	if r.Phase != core.RolloutBaking {
 		return nil
 	}
-	if f := p.errorRateFailure(r); f != nil {
+	if f := p.answersFailure(r); f != nil {
 		return f
 	}
 	if f := p.analysisFailure(r); f != nil {
@@ -190,7 +191,7 @@ func (p *planner) rollingFailure(r *core.Rollout) *core.Failure {
 	if f := p.permanentFailure(r); f != nil {
 		return f
 	}
-	if f := p.errorRateFailure(r); f != nil {
+	if f := p.answersFailure(r); f != nil {
 		return f
 	}
 	if f := p.repeatedFailure(r); f != nil {
@@ -220,32 +221,6 @@ func (p *planner) permanentFailure(r *core.Rollout) *core.Failure {
 	for _, i := range p.group(r.To).of(classEnded) {
 		if f := p.v.Instances[i].Status.Failure; f != nil && f.Permanent && !p.mayWorkElsewhere(r, i) {
 			return p.instanceFailure(i)
-		}
-	}
-	return nil
-}
-
-// errorRateFailure returns a failure if a target reports more errors of To than max_error_rate allows. Reports of older
-// generations do not count. Without that limit, only a plainly broken revision fails.
-func (p *planner) errorRateFailure(r *core.Rollout) *core.Failure {
-	limit := p.v.spec(r.To).Rollout.MaxErrorRate
-	if limit <= 0 {
-		_, failure := p.judgeAnswers(r)
-		return failure
-	}
-	for i := range p.v.Routes {
-		route := &p.v.Routes[i]
-		for _, t := range p.v.targetsOf(&route.Spec) {
-			s := route.status(t)
-			if s == nil || s.Generation < route.Generation {
-				continue
-			}
-			if rate, ok := s.ErrorRate[r.To]; ok && rate > limit {
-				return &core.Failure{
-					Message: fmt.Sprintf("route %s at %s/%s: %.2f %% of the answers of revision %d are errors, %.2f %% are allowed",
-						route.Name, t.Node, t.Name, 100*rate, r.To, 100*limit),
-				}
-			}
 		}
 	}
 	return nil

@@ -35,6 +35,7 @@ func Plan(v View, now time.Time) Decision {
 	p.reportHeldRequests()
 	p.finishDelete()
 	p.keepEvidence()
+	p.watchReturn()
 	return p.decide()
 }
 

@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -40,14 +41,16 @@ func Abort(v View, reason string) (Change, error) {
 	return Change{Service: v.Service, Ended: &ended, Goal: r.From}, nil
 }
 
-// Rollback returns the service to revision to. 0 undoes the newest deploy: the revision that it replaced serves again.
-// If that deploy is undone already, by itself or by a command, nothing changes. So a rollback may be repeated, and a
-// script may run it after any failed apply. history has every rollout of the service that is still stored.
+// Rollback returns the service to revision to. 0 undoes the newest deploy: the revision that it replaced serves again,
+// or the last good one if that revision fails. If the deploy is undone already, by itself or by a command, nothing
+// changes. So a rollback may be repeated, and a script may run it after any failed apply. history has every rollout of
+// the service that is still stored.
 func Rollback(v View, to int, history []core.Rollout, reason string, now time.Time) (Change, error) {
 	if err := checkNotDeleted(&v); err != nil {
 		return Change{}, err
 	}
 	name, expected := v.declaredName(), v.expectedRevision()
+	skipped := ""
 	if to == 0 {
 		last := newestDeploy(history)
 		switch {
@@ -56,14 +59,18 @@ func Rollback(v View, to int, history []core.Rollout, reason string, now time.Ti
 				"service %q: no stored rollout is a deploy that could be undone", name).
 				WithObject(core.KindService, name).
 				WithHint("name a revision with `instar rollback %s -to N`; `instar service history %s` lists them", name, name)
-		case last.To != expected:
+		case last.To != expected && !v.isStillFailing(last, expected):
 			return Change{Service: v.Service, Goal: expected, Note: undoneNote(name, last, expected)}, nil
 		case last.From == 0 && v.Service.Active != 0:
 			return Change{}, core.Errorf(core.CodeConflict, "service %q has no revision before %d", name, last.To).
 				WithObject(core.KindService, name).
 				WithHint("apply a better one, or end the service with `instar service delete %s`", name)
 		}
-		to = last.From
+		to = v.goalOf(last)
+		if to != last.From {
+			skipped = fmt.Sprintf("%s: revision %d has never proved good, so this returns to revision %d; for the other one: "+
+				"instar rollback %[1]s -to %[2]d", name, last.From, to)
+		}
 	}
 	if to != 0 && v.Specs[to] == nil {
 		hint := "`instar service history " + name + "` lists them"
@@ -98,7 +105,24 @@ func Rollback(v View, to int, history []core.Rollout, reason string, now time.Ti
 	if c.Begun != nil {
 		c.Warnings = v.warnOfRollback(&start, history)
 	}
+	if skipped != "" {
+		c.Warnings = append(c.Warnings, skipped)
+	}
 	return c, err
+}
+
+// goalOf returns the revision to which a rollback without a goal leads. With its data, a service goes back only to the
+// time before that deploy: the data of the last good revision is older than the operator may expect (I11).
+func (v *View) goalOf(last *core.Rollout) int {
+	if v.RestoresData {
+		return last.From
+	}
+	return cmp.Or(undo.Goal(last), last.From)
+}
+
+// isStillFailing reports whether a deploy is undone, but has left the service with a revision that was never good.
+func (v *View) isStillFailing(last *core.Rollout, expected int) bool {
+	return last.From == expected && v.goalOf(last) != last.From
 }
 
 // isCramped reports whether a rollback works only if it replaces the instances one by one. It needs two to go on

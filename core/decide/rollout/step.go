@@ -67,11 +67,15 @@ func (p *planner) enterNext(r *core.Rollout, note string) bool {
 	case core.RolloutSwitching:
 		r.Canary = nil
 		r.SwitchedAt, r.Failure, r.Backoff, r.Repeats = p.now, nil, nil, nil
-		p.service.Previous, p.service.KeepUntil = 0, time.Time{}
+		p.endWarmAtSwitch(r)
 		p.service.Active, p.service.Revision, p.service.Backoff = r.To, r.To, nil
 	case core.RolloutBaking:
 		r.ConfirmedAt, r.Failure = p.now, nil
 	case core.RolloutRetiring:
+		if p.keepsLastGoodWarm(r) {
+			p.service.KeepUntil = p.now.Add(r.Steps[i].Pause.Std())
+			return p.enter(r, core.RolloutSucceeded, note)
+		}
 		if !canStayWarm(p.v.spec(r.From)) {
 			return p.enter(r, core.RolloutSucceeded, note)
 		}

@@ -53,6 +53,8 @@ type View struct {
 	FromBlocked bool
 	// LacksRoom reports whether a revision has room only instead of the active one. Only a rollback needs it.
 	LacksRoom func(revision, count int) bool
+	// RestoresData: the rollback also restores the volumes. Only a rollback needs it.
+	RestoresData bool
 	// DeferDrift: enough other services replace drifted instances now. This one must wait for its turn.
 	DeferDrift bool
 	// Paused says which target of the service's instances is paused since a restore; empty: none.

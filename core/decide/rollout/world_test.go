@@ -88,8 +88,8 @@ func specOf(routes ...string) *core.Spec {
 func (w *world) view() rollout.View {
 	v := rollout.View{
 		Seq: w.seq, Service: *w.service, Specs: w.specs, Nodes: maps.Clone(w.nodes), OthersStarting: w.others,
-		Verdict: w.verdict,
-		Link:    w.link, Awaits: w.awaits, Computes: w.computes(),
+		Verdict: w.verdict, Counting: rollout.Counting{HasOutcomes: true},
+		Link: w.link, Awaits: w.awaits, Computes: w.computes(),
 	}
 	for _, t := range w.targets {
 		if t.Healthy && !w.reachable(&t) {

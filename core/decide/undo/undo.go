@@ -10,8 +10,15 @@ import (
 
 // Goal returns the revision that a hint may offer in place of that of a rollout; 0: none. It is the one that had the
 // traffic before. A revision that was only desired, as that of a superseded rollout, is no goal.
+//
+// If the one before was never good, the last good one takes its place as soon as either of the two is known to fail.
 func Goal(r *core.Rollout) int {
-	if r.FromFailed {
+	keepsFailing := r.IsFailing() && r.LeadsTo() == r.To
+	hasOther := r.LastGood != 0 && r.LastGood != r.To
+	switch {
+	case hasOther && r.FromFailed, hasOther && keepsFailing:
+		return r.LastGood
+	case r.FromFailed:
 		return 0
 	}
 	return r.From
@@ -37,6 +44,33 @@ func CommandWithGoal(r *core.Rollout) string {
 	return fmt.Sprintf("instar rollback %s -to %d", r.Service, Goal(r))
 }
 
+// AdvisedCommand returns the command for a warning that is stored. ensemble is the name of the one to which the service
+// belongs, if any. Its members may number their revisions differently.
+func AdvisedCommand(r *core.Rollout, ensemble string) string {
+	switch {
+	case r.Environment != nil:
+		return Command(r)
+	case ensemble != "":
+		return "instar rollback " + ensemble
+	}
+	return CommandWithGoal(r)
+}
+
+// Obstacle is what would refuse a rollback.
+type Obstacle struct {
+	Reason string
+	Remedy string // the command that removes it; empty: there is none
+}
+
+// Advise returns the advice in place of a command that would be refused.
+func (o *Obstacle) Advise(goal int, command string) string {
+	text := fmt.Sprintf("Revision %d cannot return as it is: %s", goal, o.Reason)
+	if o.Remedy == "" {
+		return text
+	}
+	return fmt.Sprintf("%s. To roll back anyway: %s && %s", text, o.Remedy, command)
+}
+
 // Hint offers the command while the revision of the rollout is the active one; empty: there is none.
 func Hint(r *core.Rollout, svc *core.Service) string {
 	command := Command(r)
@@ -51,7 +85,7 @@ func Hint(r *core.Rollout, svc *core.Service) string {
 		}
 		command = CommandWithGoal(r)
 	}
-	return fmt.Sprintf("%#q returns to revision %d", command, r.From)
+	return fmt.Sprintf("%#q returns to revision %d", command, Goal(r))
 }
 
 // Advice is Hint for a refusal, which must always say what to do.

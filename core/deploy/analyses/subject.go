@@ -72,6 +72,7 @@ func (c *Controller) compare(ctx context.Context, s *subject, in *analysis.Input
 	if r.Phase != core.RolloutBaking {
 		return
 	}
+	in.New = analysis.NewServingSide(&load, r.Service, r.To)
 	end := r.SwitchedAt.Truncate(measure.Step)
 	length := min(max(s.at.Sub(begin), firstLength), longestLength)
 	load, err = c.Measures.LoadLatencies(ctx, r.Service, end.Add(-length), end)
@@ -79,7 +80,7 @@ func (c *Controller) compare(ctx context.Context, s *subject, in *analysis.Input
 		in.Lacks = "cannot read measurements: " + err.Error()
 		return
 	}
-	in.Old = analysis.NewSide(&load, r.Service, r.From)
+	in.Old = analysis.NewServingSide(&load, r.Service, r.From)
 	switch lacks := s.lacks(&load); {
 	case s.baseline.Requests > in.Old.Requests:
 		in.Old = *s.baseline

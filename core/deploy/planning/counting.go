@@ -3,17 +3,23 @@ package planning
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
+	"github.com/instarhq/instar/core/decide/undo"
 	"github.com/instarhq/instar/core/state"
 )
 
 func readCounting(r state.Reader, v *rollout.View) rollout.Counting {
-	counting := rollout.Counting{IsComplete: state.HasLevel(r, core.LevelLasting)}
+	counting := rollout.Counting{
+		IsComplete: state.HasLevel(r, core.LevelLasting), HasOutcomes: state.HasLevel(r, core.LevelOutcomes),
+	}
 	if v.Rollout == nil || !v.Rollout.CountsAnswers() {
 		return counting
 	}
+
+	counting.Obstacle = func(goal int, now time.Time) *undo.Obstacle { return findObstacle(r, v.Rollout, goal, now) }
 
 	// The services of an environment roll back together, so the data of each one counts.
 	services := []string{v.Service.Name}

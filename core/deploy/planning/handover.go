@@ -135,7 +135,9 @@ func AwaitsHeir(r state.Reader, service string, candidates []string) bool {
 	active, _ := state.Revisions.Get(r, core.RevisionID(service, svc.Active))
 	for _, name := range candidates {
 		candidate, _ := state.Services.Get(r, name)
-		isPending := func(heir rollout.Heir) bool { return heir.Rollout != nil && !heir.Rollout.Phase.Good() }
+		isPending := func(heir rollout.Heir) bool {
+			return heir.Rollout != nil && (!heir.Rollout.Phase.Good() || heir.Rollout.Result().IsFailure())
+		}
 		if !candidate.Deleting && slices.ContainsFunc(heirsOf(r, &candidate, active.Spec.Routes), isPending) {
 			return true
 		}

@@ -151,7 +151,7 @@ func neededRevisions(r state.Reader) map[string]bool {
 		need(inst.Service, inst.Revision)
 	}
 	for _, rollout := range state.Rollouts.All(r) {
-		need(rollout.Service, rollout.From, rollout.To)
+		need(rollout.Service, rollout.From, rollout.To, rollout.LastGood)
 	}
 	for _, run := range state.TaskRuns.All(r) {
 		need(run.Service, run.Revision)

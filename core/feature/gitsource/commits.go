@@ -218,7 +218,9 @@ func (f *Feature) prune(
 	var kept []string
 	for _, service := range status.Undeclared {
 		mayPrune := source.Spec.Prune && identity.CallerOf(ctx).MayChange(service)
-		if !mayPrune || planning.AwaitsHeir(tx, service, status.Services) || f.Engine.DeleteIn(ctx, tx, service) != nil {
+		isNeeded := planning.AwaitsHeir(tx, service, status.Services) ||
+			planning.IsNeededForRollback(tx, service, status.Services)
+		if !mayPrune || isNeeded || f.Engine.DeleteIn(ctx, tx, service) != nil {
 			kept = append(kept, service)
 			continue
 		}

@@ -110,7 +110,7 @@ func (f *Feature) renew(ctx context.Context, service, reason string) (bool, erro
 
 	p, _ := state.Patchings.Get(view, service)
 	next, err := f.newer(asReader(ctx, p.Reader), &rev, p.Spec.Follow)
-	if err != nil || next.Digest == rev.Spec.Artifact.Digest || wasTakenBack(view, service, next.Digest) {
+	if err != nil || next.Digest == rev.Spec.Artifact.Digest || wasTakenBack(view, service, next.Digest, f.Now()) {
 		return false, err
 	}
 	if is := planning.Contents(view, &rev, next, f.Now()); is.Assessed { // without a scan, nothing speaks against it

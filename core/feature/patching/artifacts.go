@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/patch"
@@ -130,10 +131,45 @@ func (f *Feature) replaceArtifact(
 
 // wasTakenBack reports whether automatic patches must leave an artifact alone, because a service has had it and has
 // gone back. What has failed on one member of an ensemble must not reach the next.
-func wasTakenBack(r state.Reader, service string, digest core.Digest) bool {
+func wasTakenBack(r state.Reader, service string, digest core.Digest, now time.Time) bool {
 	return slices.ContainsFunc(append(state.EnsembleOf(r, service).Members(), service), func(name string) bool {
-		return hasFailed(r, name, digest) || hasReturnedFrom(r, name, digest)
+		if hasFailed(r, name, digest) {
+			return true
+		}
+
+		outages := outagesOf(r, name, digest)
+		if len(outages) == 0 {
+			return hasReturnedFrom(r, name, digest)
+		}
+		return len(outages) > patch.Retries || now.Before(outages[0].EndedAt.Add(patch.RetryAfter))
 	})
+}
+
+// outagesOf returns the latest rollouts of an artifact, newest first, as far as each has met an outage.
+func outagesOf(r state.Reader, service string, digest core.Digest) []core.Rollout {
+	var tries []core.Rollout
+	for _, rollout := range state.Rollouts.By(r, state.ByService, service) {
+		rev, _ := state.Revisions.Get(r, core.RevisionID(service, rollout.To))
+		if rev.Spec.Artifact.Digest == digest {
+			tries = append(tries, rollout)
+		}
+	}
+
+	slices.SortFunc(tries, func(a, b core.Rollout) int { return b.Number - a.Number })
+	if other := slices.IndexFunc(tries, func(try core.Rollout) bool { return !try.HasMetOutage() }); other >= 0 {
+		return tries[:other]
+	}
+	return tries
+}
+
+// dueRetry returns the id of a service's newest rollout if that has met an outage, and may be repeated now.
+func dueRetry(r state.Reader, service string, now time.Time) string {
+	svc, _ := state.Services.Get(r, service)
+	newest, _ := state.Rollouts.Get(r, core.RolloutID(service, svc.Rollouts))
+	if !newest.HasMetOutage() || now.Before(newest.EndedAt.Add(patch.RetryAfter)) {
+		return ""
+	}
+	return newest.ID()
 }
 
 // hasReturnedFrom reports whether a service has got an artifact after its current one. It then has returned to the
@@ -152,11 +188,13 @@ func hasReturnedFrom(r state.Reader, service string, digest core.Digest) bool {
 	return false
 }
 
-// hasFailed reports whether a service was rolled back from an artifact, automatically or by an operator.
+// hasFailed reports whether a service was rolled back from an artifact, automatically or by an operator. An
+// outage of something else is no failure.
 func hasFailed(r state.Reader, service string, digest core.Digest) bool {
 	for _, p := range state.Patches.All(r) {
 		if slices.ContainsFunc(p.Steps, func(s core.PatchStep) bool {
-			return s.Service == service && s.State == core.StepFailed && s.To.Digest == digest
+			isFinal := s.State == core.StepFailed && !s.Retry
+			return isFinal && s.Service == service && s.To.Digest == digest
 		}) {
 			return true
 		}
@@ -166,7 +204,7 @@ func hasFailed(r state.Reader, service string, digest core.Digest) bool {
 		switch {
 		case rollout.Kind == core.RolloutRollback:
 			left = rollout.From
-		case rollout.Phase == core.RolloutRolledBack, rollout.Phase == core.RolloutFailed:
+		case rollout.Result().IsFailure() && !rollout.HasMetOutage():
 			left = rollout.To
 		}
 		if rev, ok := state.Revisions.Get(r, core.RevisionID(service, left)); ok && rev.Spec.Artifact.Digest == digest {

@@ -112,6 +112,7 @@ func (c *controller) patchVulnerable(view *state.View, now time.Time) {
 			c.memory.isNews("vulnerable "+name, "")
 			continue
 		}
+		found += dueRetry(view, name, now) // so that it is news
 		if p.Spec.Derive {
 			found += "derive" // a service that begins to allow it does not wait for the next search
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/patch"
+	"github.com/instarhq/instar/core/decide/undo"
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/compliance"
 	"github.com/instarhq/instar/core/deploy/ensembles"
@@ -189,7 +190,7 @@ func (f *Feature) stepOf(
 		reason = err.Error()
 	case next.Digest == s.From.Origin().Digest:
 		reason = "no newer version at " + s.From.Source
-	case p.Auto && wasTakenBack(r, rev.Service, next.Digest):
+	case p.Auto && wasTakenBack(r, rev.Service, next.Digest, f.Now()):
 		reason = noteTakenBack
 	default:
 		s.To = next
@@ -219,7 +220,7 @@ func (f *Feature) situations(r state.Reader) func(*core.PatchStep) patch.Situati
 		}
 		if s.Rollout != "" {
 			if rollout, ok := state.Rollouts.Get(r, s.Rollout); ok {
-				out.Rollout = &rollout
+				out.Rollout, out.Outages = &rollout, len(outagesOf(r, s.Service, s.To.Digest))
 			}
 		}
 		if p, is := state.Patchings.Get(r, s.Service); is {
@@ -306,7 +307,7 @@ func (f *Feature) beginStep(
 	if now, err := servingRevision(tx, s.Service); err == nil && now.Spec.Artifact.Digest == s.From.Digest {
 		rev, s.Revision = now, now.Number // another change of the service has kept the artifact
 	}
-	if p.Auto && wasTakenBack(tx, s.Service, s.To.Digest) { // while the step has waited
+	if p.Auto && wasTakenBack(tx, s.Service, s.To.Digest, f.Now()) { // while the step has waited
 		s.Wave, s.State, s.Note = 0, core.StepRefused, noteTakenBack
 		return nil
 	}
@@ -330,26 +331,23 @@ func (f *Feature) beginStep(
 	return nil
 }
 
-// endStep handles a step that has ended. After a success it blocks the old artifact if no service uses it any more.
-// After a failure it accepts the vulnerabilities of the old artifact for a while.
+// endStep handles a step that has ended. After a good result it blocks the old artifact if no service needs it any
+// more. After a failure it accepts the vulnerabilities of the old artifact for a while, unless it will be tried again.
 func (f *Feature) endStep(tx *state.Tx, p *core.Patch, s *core.PatchStep) {
 	now := f.Now().UTC().Round(0)
-	switch s.State {
-	case core.StepPatched:
+	switch {
+	case s.State == core.StepPatched && s.Result == core.ResultGood:
 		if len(s.Fixes) == 0 {
 			return // it has returned to its source, and the derived artifact is as good
 		}
-		for name, svc := range state.Services.All(tx) {
-			rev, _ := state.Revisions.Get(tx, core.RevisionID(name, svc.Active))
-			if rev.Spec.Compute.Driver == s.Driver && rev.Spec.Artifact.Digest == s.From.Digest {
-				return
-			}
+		if isNeeded(tx, s.Driver, s.From.Digest) {
+			return
 		}
 		compliance.BlockArtifact(tx, &core.BlockedArtifact{
 			Driver: s.Driver, Digest: s.From.Digest, Source: s.From.Source, Vulnerabilities: s.Fixes, Since: now, By: p.By,
 		})
 		planning.EndWarmWith(tx, s.Driver, s.From.Digest)
-	case core.StepFailed:
+	case s.State == core.StepFailed && !s.Retry:
 		for _, id := range s.Fixes {
 			if hasDecision(tx, id, s.Service, now) {
 				continue
@@ -362,4 +360,23 @@ func (f *Feature) endStep(tx *state.Tx, p *core.Patch, s *core.PatchStep) {
 			})
 		}
 	}
+}
+
+// isNeeded reports whether a service runs an artifact, or may have to return to it because its newest release is not
+// known to be good.
+func isNeeded(r state.Reader, driver string, digest core.Digest) bool {
+	for name, svc := range state.Services.All(r) {
+		revisions := []int{svc.Active}
+		if newest, _ := state.Rollouts.Get(r, core.RolloutID(name, svc.Rollouts)); newest.Result() != core.ResultGood {
+			revisions = append(revisions, undo.Goal(&newest))
+		}
+
+		for _, number := range revisions {
+			rev, _ := state.Revisions.Get(r, core.RevisionID(name, number))
+			if rev.Spec.Compute.Driver == driver && rev.Spec.Artifact.Digest == digest {
+				return true
+			}
+		}
+	}
+	return false
 }

@@ -179,6 +179,7 @@ func (f *Feature) RollbackWithData(ctx context.Context, meta core.Meta, service 
 				WithHint("`instar rollback %s`, then `instar volume restore %[1]s SNAPSHOT`", e.Name)
 		}
 
+		view.RestoresData = true
 		c, err := s.Rollback(to)
 		if err != nil {
 			return c, err

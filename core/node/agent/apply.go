@@ -66,6 +66,7 @@ func (c *carrier) ensureApplied(stored *core.Route) (*sdk.Observation, error) {
 			return nil, errors.Join(way.cut, err) // the endpoints in the data plane may still work
 		}
 	}
+	c.countBeforeChange()
 	seen, err := c.applyRoute(route)
 	if err != nil && c.isBehind(route) {
 		route, err = c.renumber(route)

@@ -22,8 +22,6 @@ const (
 	defaultDrain = 30 * time.Second
 	// applyTimeout is the timeout of a call that changes a data plane.
 	applyTimeout = 30 * time.Second
-	// bakePoll is the interval at which a route is observed while an error rate is limited.
-	bakePoll = time.Second
 	// settleStep is the minimum time between two checks of a route whose generation has not changed. So a thousand
 	// draining instances do not cause a thousand checks.
 	settleStep = 20 * time.Millisecond
@@ -59,9 +57,8 @@ type carrier struct {
 	drain    retry.Backoff
 	holding  holding
 	tally    *tally.Tally
-	ignored  map[string]sdk.EndpointObservation // by instance: the counts at the end of a rollout's suspension
-	held     bool                               // counted in Agent.heldRoutes
-	outdated bool                               // the renewed certificate is not available yet
+	held     bool // counted in Agent.heldRoutes
+	outdated bool // the renewed certificate is not available yet
 
 	usersFile string // of basic authentication
 }
@@ -196,7 +193,8 @@ func (c *carrier) step() time.Duration {
 	}
 	if err != nil {
 		c.verify.Store(true)
-		return c.fail(err)
+		poll := c.countDuringFailure(view, &route, seen)
+		return sooner(poll, c.fail(err))
 	}
 	return c.succeed(view, &route, seen)
 }
@@ -244,9 +242,6 @@ func (c *carrier) succeed(view *state.View, route *core.Route, seen *sdk.Observa
 		c.status.Quiet = quiet
 	}
 	poll := c.noteWaiting(route, seen)
-	watched := watchedRates(view, route)
-	counted := c.withoutSuspended(view, seen)
-	c.status.ErrorRate = rates(c.status.ErrorRate, watched, route, counted)
 	poll = sooner(poll, c.countAnswers(view, route, seen))
 	c.report()
 	if c.confirmed.Swap(route.Generation) != route.Generation {
@@ -254,9 +249,6 @@ func (c *carrier) succeed(view *state.View, route *core.Route, seen *sdk.Observa
 	}
 	if busy {
 		poll = sooner(poll, c.drain.Next())
-	}
-	if len(watched) > 0 {
-		poll = sooner(poll, bakePoll)
 	}
 	if c.outdated {
 		poll = sooner(poll, certificatePoll)

@@ -2,12 +2,10 @@ package agent
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
@@ -138,33 +136,4 @@ func (w *worker) awaitNeeds(ctx context.Context) {
 func (a *Agent) isFromBeforeBoot(inst *core.Instance) bool {
 	w := a.workerOf(inst.ID)
 	return inst.Node == a.cfg.Node && (w == nil || !w.target.shared && w.target.compared.Load() == 0)
-}
-
-// withoutSuspended returns an observation without the answers up to the end of a rollout's suspension. Their errors may
-// be effects of the shutdown.
-func (c *carrier) withoutSuspended(view *state.View, seen *sdk.Observation) *sdk.Observation {
-	service, _ := state.Services.Get(view, c.service)
-	rollout, _ := state.Rollouts.Get(view, core.RolloutID(c.service, service.Rollouts))
-	if rollout.Suspended != "" {
-		c.ignored, c.status.ErrorRate = map[string]sdk.EndpointObservation{}, nil
-	}
-	if c.ignored == nil || seen == nil {
-		return seen
-	}
-	counted := &sdk.Observation{Pools: slices.Clone(seen.Pools)}
-	for i := range counted.Pools {
-		pool := &counted.Pools[i]
-		pool.Endpoints = slices.Clone(pool.Endpoints)
-		for j := range pool.Endpoints {
-			e := &pool.Endpoints[j]
-			if rollout.Suspended != "" {
-				c.ignored[e.ID] = *e
-			}
-			if before := c.ignored[e.ID]; before.Requests <= e.Requests && before.Errors <= e.Errors {
-				// else the counts began again
-				e.Requests, e.Errors = e.Requests-before.Requests, e.Errors-before.Errors
-			}
-		}
-	}
-	return counted
 }

@@ -76,6 +76,10 @@ func (w *writer) describePatch() {
 		case core.StepRolling:
 			w.add(core.TopicPatching, notable, about, "service %s gets %s", s.Service, describeReplacement(s))
 		case core.StepPatched:
+			if s.Result == core.ResultDoubtful {
+				w.add(core.TopicPatching, warning, about, "service %s has its new artifact, but %s", s.Service, s.Note)
+				continue
+			}
 			if len(s.Fixes) == 0 {
 				w.add(core.TopicPatching, notable, about, "service %s has returned to %s", s.Service, s.To.Source)
 				continue
@@ -85,8 +89,7 @@ func (w *writer) describePatch() {
 		case core.StepRefused:
 			w.add(core.TopicPatching, warning, about, "service %s is not patched: %s", s.Service, s.Note)
 		case core.StepFailed:
-			w.add(core.TopicPatching, warning, about, "service %s was rolled back to the vulnerable version: %s",
-				s.Service, s.Note)
+			w.add(core.TopicPatching, warning, about, "service %s %s: %s", s.Service, describeFailedStep(s, now.Auto), s.Note)
 		}
 	}
 	for i := range now.Nodes {
@@ -117,4 +120,15 @@ func describeReplacement(s *core.PatchStep) string {
 		text += ", which fixes " + strings.Join(s.Fixes, ", ")
 	}
 	return text
+}
+
+// describeFailedStep says what a service runs after its patch has failed.
+func describeFailedStep(s *core.PatchStep, isAutomatic bool) string {
+	switch {
+	case s.Result == core.ResultBroken:
+		return "has its new artifact, and fails with it"
+	case s.Retry && isAutomatic:
+		return "was rolled back to the vulnerable version, and the patch is tried again in an hour"
+	}
+	return "was rolled back to the vulnerable version"
 }

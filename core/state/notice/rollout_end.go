@@ -23,6 +23,10 @@ func describeEnd(r, before *core.Rollout, svc *core.Service) (core.Severity, str
 	}
 
 	switch {
+	case r.Phase.Good() && r.Result() == core.ResultBroken:
+		return warning, fmt.Sprintf(" has ended: revision %d has the traffic, but fails most requests", r.To)
+	case r.Result() == core.ResultDoubtful:
+		return notable, " has ended with a warning: " + serves
 	case r.Phase == core.RolloutRetiring && r.KeepsWarm():
 		return notable, fmt.Sprintf(" is done: %s, revision %d stays warm", serves, r.From)
 	case r.Phase.Good():

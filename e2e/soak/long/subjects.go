@@ -16,6 +16,10 @@ var subjects = []subject{
 	// What every test passes through.
 	{"core/ cmd/ proto/ go.mod", "e2e/rollouts e2e/cluster"},
 	{"core/deploy/ core/decide/ core/node/agent/ core/spec/", "e2e/rollouts e2e/environments core/daemon/features"},
+	{
+		"core/decide/answers/ core/node/agent/tally/",
+		"e2e/rollouts/verdict* e2e/rollouts/broken_release e2e/verdict e2e/rollouts",
+	},
 	{"core/daemon/ core/state/", "core/daemon core/daemon/features e2e/cluster e2e/rollouts"},
 	{"core/server/ core/api/", "core/daemon e2e/access e2e/rollouts"},
 	{"core/server/console/", "e2e/console"},

@@ -70,6 +70,10 @@ func describeOutcome(planned *core.ServicePlan, now *core.Service, r *core.Rollo
 		return "unchanged"
 	case r.Phase == core.RolloutFailed:
 		return "its rollout has FAILED"
+	case r.Result() == core.ResultBroken:
+		return "released, and FAILS most requests"
+	case r.Result() == core.ResultDoubtful:
+		return "released, with a warning"
 	}
 	return "released"
 }

@@ -17,6 +17,7 @@ func (u commands) rollbackCommand() *cli.Command {
 		Description: "Without -to, the revision that the latest apply replaced serves again. If that apply has " +
 			"failed or was already rolled back,\n" +
 			"nothing changes and the exit code is 0, so the command is safe to repeat, also after a failed apply.\n" +
+			"If the replaced revision has never proved good and is known to fail, the last good one serves instead.\n" +
 			"For an older revision, use -to; instar service history lists the numbers.\n" +
 			"A rollback takes less than a second while the instances of the previous revision still run.\n\n" +
 			"Examples:\n  instar rollback shop\n  instar apply shop.hcl -yes || instar rollback shop\n" +

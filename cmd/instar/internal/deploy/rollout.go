@@ -101,7 +101,7 @@ func (u commands) rolloutList(c *cli.Context, api *client.Client) error {
 				failure = r.Failure.Message
 			}
 			t.Row(r.ID(), string(r.Kind), fmt.Sprintf("%s → %d", table.Number(r.From), r.To),
-				rolloutPhase(u.Style, r.Phase), table.Ago(r.Started), reason, author, table.Abbreviate(failure))
+				phaseWithResult(u.Style, r), table.Ago(r.Started), reason, author, table.Abbreviate(failure))
 		}
 		return t.Write(u.Out, u.Style)
 	})
@@ -159,6 +159,17 @@ func (u commands) rolloutAbort(c *cli.Context, api *client.Client, id string) er
 }
 
 // rolloutPhase names the phase of a rollout, in colour.
+// phaseWithResult returns the phase of a rollout, and its result if the phase would hide that.
+func phaseWithResult(s table.Style, r *core.Rollout) string {
+	switch result := r.Result(); {
+	case result == core.ResultBroken && r.Phase.Good():
+		return s.Bad(r.Phase.String() + ", " + string(result))
+	case result == core.ResultDoubtful:
+		return s.Warn(r.Phase.String() + ", " + string(result))
+	}
+	return rolloutPhase(s, r.Phase)
+}
+
 func rolloutPhase(s table.Style, p core.RolloutPhase) string {
 	switch {
 	case p.Good():

@@ -135,7 +135,7 @@ func rolloutState(style table.Style, r *core.Rollout) string {
 	if r.Phase == core.RolloutRetiring {
 		return r.ID() + " " + style.Good("done")
 	}
-	return r.ID() + " " + rolloutPhase(style, r.Phase)
+	return r.ID() + " " + phaseWithResult(style, r)
 }
 
 // warmText names the warm revision. If that is smaller than the one that serves, a rollback takes longer.

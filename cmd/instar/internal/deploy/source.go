@@ -103,7 +103,7 @@ func (u commands) followSource(c *cli.Context, api *client.Client, name string) 
 	}
 	switch {
 	case v.State == core.SourceRollingOut:
-		err = follow.Rollouts(u.UI, c, api, v.Status.Applied.Rollouts, follow.ToSucceed)
+		err = u.followCommit(c, api, &v)
 	case v.State.IsFailure():
 		return ui.ErrReported
 	}
@@ -215,4 +215,18 @@ func (u commands) printIndented(text string) {
 	for line := range strings.Lines(text) {
 		u.Say("  %s\n", table.Clean(strings.TrimSuffix(line, "\n")))
 	}
+}
+
+// followCommit waits for the rollouts of the applied commit. It fails if the source does, which is also the case if a
+// broken revision has kept the traffic.
+func (u commands) followCommit(c *cli.Context, api *client.Client, v *core.SourceView) error {
+	if err := follow.Rollouts(u.UI, c, api, v.Status.Applied.Rollouts, follow.ToSucceed); err != nil {
+		return err
+	}
+
+	after, err := api.Source(c.Context, v.Source.Name)
+	if err == nil && after.State == core.SourceFailed {
+		return ui.Failed("source %s: %s", v.Source.Name, after.Message)
+	}
+	return err
 }

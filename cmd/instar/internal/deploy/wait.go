@@ -68,7 +68,12 @@ func (u commands) wait(c *cli.Context, api *client.Client) error {
 	return u.Show(c, views, func() error {
 		for i := range views {
 			s := &views[i].Service
-			u.SayDone("service %s: revision %d, %d of %d healthy\n", s.Name, s.Active, views[i].Healthy, s.Count)
+			result := fmt.Sprintf("service %s: revision %d, %d of %d healthy", s.Name, s.Active, views[i].Healthy, s.Count)
+			if r := views[i].Rollout; r != nil && r.Rollout.Warning() != "" && !c.Bool("healthy") {
+				u.SayWarnings([]string{result + ", but in its rollout " + r.Rollout.Warning()})
+			} else {
+				u.SayDone("%s\n", result)
+			}
 		}
 		return nil
 	})

@@ -2,19 +2,15 @@ package follow
 
 import "github.com/instarhq/instar/core"
 
-// sayServing prints the result of a rollout that has ended as expected, with the answers that clients have got.
+// sayServing prints the result of a rollout that has ended as expected, with what its clients have got.
 func (w *waiter) sayServing(r *core.Rollout, result string) {
-	var evidence core.Evidence
-	if hasEvidence(r) {
-		evidence = *r.Evidence
-		if !w.quiet {
-			w.Tell("%s: revision %d %s\n", r.ID(), r.To, evidence.Text())
-		}
+	if hasEvidence(r) && !w.quiet {
+		w.Tell("%s: revision %d %s\n", r.ID(), r.To, r.Evidence.Text())
 	}
 
 	switch {
-	case evidence.Warning != "":
-		w.SayWarnings([]string{result + ", but " + evidence.Warning})
+	case r.Warning() != "":
+		w.SayWarnings([]string{result + ", but " + r.Warning()})
 	case !w.quiet:
 		w.SayDone("%s\n", result)
 	}
@@ -28,5 +24,6 @@ func hasEvidence(r *core.Rollout) bool {
 	}
 
 	takesTime := r.Step(core.RolloutBaking).Pause > 0 || r.Step(core.RolloutCanary).Phase != 0
-	return takesTime || r.Rolling != nil || r.Evidence.New.Errors > 0
+	hasNews := r.Evidence.New.Errors > 0 || r.Evidence.Concern != ""
+	return takesTime || r.Rolling != nil || hasNews
 }

@@ -255,7 +255,11 @@ func (u commands) sayPatched(p *core.Patch) {
 	var services []string
 	fixed := p.Vulnerability
 	for i := range p.Steps {
-		if s := &p.Steps[i]; s.State == core.StepPatched && len(s.Fixes) > 0 {
+		switch s := &p.Steps[i]; {
+		case s.State != core.StepPatched:
+		case s.Result == core.ResultDoubtful:
+			u.SayWarnings([]string{"service " + s.Service + " has its new artifact, but " + s.Note})
+		case len(s.Fixes) > 0:
 			services, fixed = append(services, s.Service), cmp.Or(fixed, s.Fixes[0])
 		}
 	}
@@ -273,9 +277,7 @@ func patchFailure(p *core.Patch, hasRun bool) error {
 	for i := range p.Steps {
 		switch s := &p.Steps[i]; s.State {
 		case core.StepFailed:
-			return ui.Failed("service %s was rolled back to its vulnerable artifact", s.Service).
-				WithHint("its vulnerabilities count as accepted for now, see `instar vulnerabilities decisions`; "+
-					"the cause: instar rollout show %s", s.Rollout)
+			return stepFailure(s)
 		case core.StepRefused:
 			refused = append(refused, "service "+s.Service)
 		}
@@ -299,6 +301,20 @@ func patchFailure(p *core.Patch, hasRun bool) error {
 	}
 	return ui.Failed("not patched: %s", strings.Join(english.Shorten(refused, 5), ", ")).
 		WithHint("%s; the reasons: instar patch show %s", hint, p.ID)
+}
+
+// stepFailure says what a service runs after its step has failed, and what to do.
+func stepFailure(s *core.PatchStep) error {
+	switch {
+	case s.Result == core.ResultBroken:
+		return ui.Failed("service %s has its new artifact, and fails with it", s.Service).WithHint("%s", table.Clean(s.Note))
+	case s.Retry:
+		return ui.Failed("service %s was rolled back to its vulnerable artifact, which fails, too", s.Service).
+			WithHint("repeat this command when the service works again; the details: instar rollout show %s", s.Rollout)
+	}
+	return ui.Failed("service %s was rolled back to its vulnerable artifact", s.Service).
+		WithHint("its vulnerabilities count as accepted for now, see `instar vulnerabilities decisions`; "+
+			"the cause: instar rollout show %s", s.Rollout)
 }
 
 func stepText(state core.PatchStepState, note string) string {

@@ -19,6 +19,8 @@ type release struct {
 	records int
 }
 
+var second = answers.Release{From: 1, To: 2}
+
 type node struct {
 	tally  *tally.Tally
 	seen   sdk.Observation
@@ -41,7 +43,7 @@ func newRelease(nodes int, bake time.Duration) *release {
 
 func emptyPlane() sdk.Observation {
 	return sdk.Observation{Pools: []sdk.PoolObservation{
-		{Revision: 1, Endpoints: []sdk.EndpointObservation{{ID: "old"}}},
+		{Revision: 1, Weight: 1, Endpoints: []sdk.EndpointObservation{{ID: "old"}}},
 		{Revision: 2, Endpoints: []sdk.EndpointObservation{{ID: "new"}}},
 	}}
 }
@@ -53,6 +55,11 @@ func (n *node) answer(revision int, requests, errors uint64) {
 
 func (r *release) enter(phase core.RolloutPhase) {
 	r.rollout.Phase, r.rollout.ConfirmedAt = phase, r.now
+	if phase == core.RolloutBaking {
+		for _, n := range r.nodes {
+			n.seen.Pools[0].Weight = 0
+		}
+	}
 	r.read(0)
 }
 
@@ -71,7 +78,7 @@ func (r *release) read(after time.Duration) *answers.Sum {
 			n.stored = report
 			r.records++
 		}
-		sum.Add(&n.stored, r.rollout.CurrentIndex())
+		sum.Add("shop", &n.stored, r.rollout.CurrentIndex())
 	}
 	return sum
 }
@@ -109,7 +116,7 @@ func play(random *rand.Rand, rate int, errors [2]float64, canary float64) (secon
 		for range 30 {
 			send(weight)
 			seconds++
-			concern, _ = r.read(time.Second).Judge()
+			concern = r.read(time.Second).Judge(second).Concern
 			if concern == core.ConcernBroken {
 				return seconds, concern
 			}
@@ -163,8 +170,8 @@ func TestReleaseDuringAnOutageGoesOn(t *testing.T) {
 
 		r.enter(core.RolloutBaking)
 		r.nodes[0].answer(2, 50, 50)
-		if concern, compared := r.read(time.Second).Judge(); concern != core.ConcernBothFail {
-			t.Errorf("%s after good years: %q by %+v", name, concern, compared)
+		if v := r.read(time.Second).Judge(second); v.Concern != core.ConcernBothFail {
+			t.Errorf("%s after good years: %q by %+v", name, v.Concern, v.Compared)
 		}
 	}
 }

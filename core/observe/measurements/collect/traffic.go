@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/measure"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
@@ -23,6 +24,12 @@ const (
 
 // routeKey identifies a route at a target of this node, by its id in the data plane.
 type routeKey struct{ driver, target, route string }
+
+// carriedRoute is a route that must be read.
+type carriedRoute struct {
+	key    routeKey
+	isHTTP bool
+}
 
 // counterKey identifies an endpoint of such a route. If the address of an instance changes, data planes treat it as
 // another endpoint.
@@ -55,13 +62,13 @@ func (c *Collector) pass(ctx context.Context, at time.Time) {
 			// requests through a relay were already counted at the sending node
 			continue
 		}
-		routes := make(chan routeKey, observers)
+		routes := make(chan carriedRoute, observers)
 		for range observers {
 			group.Go(func() {
-				for key := range routes {
-					if seen, ok := c.observe(ctx, key); ok {
+				for route := range routes {
+					if seen, ok := c.observe(ctx, route.key, route.isHTTP); ok {
 						mu.Lock()
-						read[key] = seen
+						read[route.key] = seen
 						mu.Unlock()
 					}
 				}
@@ -71,7 +78,7 @@ func (c *Collector) pass(ctx context.Context, at time.Time) {
 			if !route.IsChallenge() && route.Spec.IsCarriedBy(t.Driver, t.Name) {
 				key := routeKey{t.Driver, t.Name, route.DataPlaneID()}
 				carried[key] = route.Service
-				routes <- key
+				routes <- carriedRoute{key, route.Spec.Protocol == core.ProtocolHTTP}
 			}
 		}
 		close(routes)
@@ -83,7 +90,7 @@ func (c *Collector) pass(ctx context.Context, at time.Time) {
 }
 
 // observe reads the counters of a route, sorted by endpoint; false if they are unknown now.
-func (c *Collector) observe(ctx context.Context, key routeKey) ([]counter, bool) {
+func (c *Collector) observe(ctx context.Context, key routeKey, isHTTP bool) ([]counter, bool) {
 	driver, err := c.cfg.Drivers.Traffic(key.driver, key.target)
 	if err != nil {
 		return nil, false
@@ -104,6 +111,11 @@ func (c *Collector) observe(ctx context.Context, key routeKey) ([]counter, bool)
 	for i := range endpoints {
 		e := &endpoints[i]
 		counters[i] = counter{e.ID, e.Address, e.Requests, e.Errors, e.InFlight, e.Latency, now}
+
+		// Failures end at once, and WebSockets late. So the share of errors among the ended requests would be too large.
+		if o := e.Outcomes; o != nil && isHTTP {
+			counters[i].requests, counters[i].errors = o.Served+o.Declined+o.Failed, o.Failed
+		}
 	}
 	slices.SortFunc(counters, byEndpoint)
 	sums := counters[:0]

@@ -42,6 +42,8 @@ func describePhase(r *core.Rollout, p *core.Progress) string {
 			r.To, p.BakeUntil.Local().Format(time.TimeOnly))
 	case core.RolloutRetiring:
 		return describeWarm(r, p)
+	case core.RolloutSucceeded:
+		return describeSuccess(r)
 	case core.RolloutRollingBack:
 		return "rolling back: " + why(r)
 	case core.RolloutRolledBack:
@@ -80,13 +82,21 @@ func describeCanary(r *core.Rollout, p *core.Progress) string {
 	return text
 }
 
+// describeSuccess names the end of a rollout whose new revision has kept the traffic.
+func describeSuccess(r *core.Rollout) string {
+	if r.Result() != core.ResultGood {
+		return "ended with a warning"
+	}
+	return core.RolloutSucceeded.String()
+}
+
 func describeWarm(r *core.Rollout, p *core.Progress) string {
 	if !r.KeepsWarm() || p.KeepUntil.IsZero() {
-		return core.RolloutSucceeded.String()
+		return describeSuccess(r)
 	}
 
 	text := fmt.Sprintf("revision %d stays warm until %s", r.From, table.Clock(p.KeepUntil))
-	if command := undo.Command(r); command != "" {
+	if command := undo.Command(r); command != "" && undo.Goal(r) == r.From {
 		text += "; to return to it: " + command
 	}
 	return text

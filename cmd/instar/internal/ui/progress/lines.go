@@ -47,7 +47,8 @@ func Lines(v *core.RolloutView, now time.Time, style table.Style) []string {
 	if v.Progress.Waiting != "" && !r.Phase.Done() {
 		out = append(out, style.Faint("   waiting: ")+table.Clean(v.Progress.Waiting))
 	}
-	if command := undo.Command(r); r.Phase == core.RolloutRetiring && r.KeepsWarm() && command != "" {
+	isGoalWarm := r.Phase == core.RolloutRetiring && r.KeepsWarm() && undo.Goal(r) == r.From
+	if command := undo.Command(r); isGoalWarm && command != "" {
 		out = append(out, style.Faint("   to return to it: ")+command)
 	}
 	if !r.Phase.Done() {

@@ -6,6 +6,21 @@ export const rolloutID = (rollout) => `${rollout.service}/${rollout.number}`;
 export const isGood = ({ phase }) => phase === 'retiring' || phase === 'succeeded';
 export const hasFailed = ({ phase }) => ['failed', 'rolling_back', 'rolled_back'].includes(phase);
 
+/**
+ * Returns the verdict on a rollout whose new revision has taken over.
+ * @returns {'good' | 'doubtful' | 'broken'}
+ */
+export function resultOf({ evidence }) {
+  if (!evidence?.concern) return 'good';
+  return evidence.concern === 'broken' ? 'broken' : 'doubtful';
+}
+
+/** Returns the revision to which a rollback leads after a rollout that has taken over, as core/decide/undo does. */
+export function rollbackGoal({ from, to, last_good: lastGood, from_failed: hasFromFailed, evidence }) {
+  const isFailing = hasFromFailed || ['broken', 'both_fail'].includes(evidence?.concern);
+  return lastGood && lastGood !== to && isFailing ? lastGood : from;
+}
+
 /** Reports whether the rollout is complete for the user. */
 export const isDone = (rollout) => isGood(rollout) || ['failed', 'rolled_back', 'superseded'].includes(rollout.phase);
 
@@ -71,5 +86,6 @@ export function hasNeverServed(rollouts, revision) {
  */
 export function formerRevision(rollouts, active) {
   const releases = rollouts.filter((rollout) => rollout.to === active && rollout.from < active && rollout.switched_at);
-  return releases.sort((a, b) => b.number - a.number)[0]?.from ?? 0;
+  const latest = releases.sort((a, b) => b.number - a.number)[0];
+  return latest ? rollbackGoal(latest) : 0;
 }

@@ -4,7 +4,7 @@ import { h } from '../lib/dom.js';
 import { bytes, NONE, number } from '../lib/format.js';
 import { canRead } from '../lib/session.js';
 import { newestFirst } from '../lib/time.js';
-import { isGood, isPaused, isRollingOut, rolloutID } from '../model/rollout.js';
+import { isGood, isPaused, isRollingOut, resultOf, rolloutID } from '../model/rollout.js';
 import { instanceState, serviceState } from '../model/states.js';
 import { ago, badge, code, link, muted } from './parts.js';
 import { revision, transition } from './revisions.js';
@@ -24,7 +24,7 @@ export const rolloutLink = (rollout, label = rolloutID(rollout)) => link(`#/roll
 export const recordLink = (seq) => link(`#/audit/${seq}`, `#${seq}`);
 
 export function rolloutBadge(rollout) {
-  if (isGood(rollout)) return badge('succeeded');
+  if (isGood(rollout)) return badge(resultOf(rollout) === 'good' ? 'succeeded' : resultOf(rollout));
   return badge(isPaused(rollout) ? 'paused' : rollout.phase);
 }
 

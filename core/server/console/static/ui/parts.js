@@ -19,9 +19,9 @@ const STATES = {
   ],
   warn: [
     'warning', 'warn', 'approving', 'paused', 'draining', 'shutting down', 'shut down', 'degraded', 'unreachable',
-    'inconclusive', 'rolling_back', 'medium', 'outdated', 'behind', 'empty', 'interrupted',
+    'inconclusive', 'rolling_back', 'medium', 'outdated', 'behind', 'empty', 'interrupted', 'doubtful',
   ],
-  bad: ['critical', 'high', 'deny', 'refused', 'failed', 'fail', 'error', 'rolled_back', 'unhealthy', 'not serving', 'down', 'lost', 'removed', 'deleted'],
+  bad: ['critical', 'high', 'deny', 'refused', 'failed', 'fail', 'error', 'rolled_back', 'unhealthy', 'not serving', 'down', 'lost', 'removed', 'deleted', 'broken'],
 };
 
 /** @returns {Tone | undefined} */

@@ -2,7 +2,7 @@
 
 import { get, Problem, write } from '../lib/api.js';
 import { canDeploy } from '../lib/session.js';
-import { currentStep, hasFailed, isDone, isGood, isPaused, missingApprovals, rolloutID, stepIndex } from '../model/rollout.js';
+import { currentStep, hasFailed, isDone, isGood, isPaused, missingApprovals, rollbackGoal, rolloutID, stepIndex } from '../model/rollout.js';
 import { changeButton } from '../ui/dialog.js';
 import { checkbox } from '../ui/form.js';
 import { rollbackButton } from './rollback.js';
@@ -10,7 +10,7 @@ import { rollbackButton } from './rollback.js';
 /** The buttons for the newest rollout of a service. */
 export function rolloutActions(rollout) {
   if (!canDeploy(rollout.service) || hasFailed(rollout)) return [];
-  if (isDone(rollout)) return isGood(rollout) && rollout.from > 0 && rollbackButton('Roll back', rollout.service, rollout.from, openRollout);
+  if (isDone(rollout)) return isGood(rollout) && rollout.from > 0 && rollbackButton('Roll back', rollout.service, rollbackGoal(rollout), openRollout);
 
   const id = rolloutID(rollout);
   const command = (verb) => (options) => write('POST', `rollouts/${id}/${verb}`, options);

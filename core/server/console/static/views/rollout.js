@@ -5,7 +5,7 @@ import { h } from '../lib/dom.js';
 import { clock, count, dateTime, duration, number, percent, period, seconds } from '../lib/format.js';
 import { now } from '../lib/time.js';
 import { startOfRollout } from '../model/history.js';
-import { failureSentence, hasFailed, isDone, isGood, stepIndex, waitingSentence } from '../model/rollout.js';
+import { failureSentence, hasFailed, isDone, isGood, resultOf, stepIndex, waitingSentence } from '../model/rollout.js';
 import { inContext, instanceState } from '../model/states.js';
 import { icon } from '../ui/icons.js';
 import { instanceLink, loadByInstance, recordLink, rolloutBadge, serviceLink } from '../ui/objects.js';
@@ -64,17 +64,32 @@ function summary(rollout, progress) {
   const output = (logs) => logs?.length > 0 && h('pre', logs.join('\n'));
   if (hasFailed(rollout)) return callout('bad', failureSentence(rollout), output(rollout.failure?.logs));
   if (rollout.phase === 'superseded') return callout('info', failureSentence(rollout));
-  if (rollout.evidence?.warning && isGood(rollout)) return callout('warn', `Revision ${rollout.to} has taken over.`, h('p', rollout.evidence.warning));
-  if (isGood(rollout)) return callout('good', `Revision ${rollout.to} has taken over.`, answers(rollout.evidence?.new));
+  if (isGood(rollout)) return result(rollout);
   if (undecided) return callout('warn', `Waits for ${undecided}`);
   return callout('info', waitingSentence(progress) ?? 'The next step begins.',
     troubles.slice(0, 3).map(({ instance, node, message, logs }) => [h('p', `${instance} on ${node}: ${message}`), output(logs)]),
     troubles.length > 3 && h('p', `${troubles.length - 3} more have problems; open them below.`));
 }
 
-/** @param {{requests: number, errors: number} | undefined} counted the answers of the new revision */
-function answers(counted) {
-  return counted && counted.requests > 0 && h('p', `It answered ${count(counted.requests, 'request')}, and ${counted.errors || 'none'} failed.`);
+/** The verdict on a revision that has taken over. */
+function result(rollout) {
+  const { to, evidence } = rollout;
+  if (resultOf(rollout) === 'broken') return callout('bad', `Revision ${to} has taken over, and fails.`, h('p', evidence.warning));
+  if (resultOf(rollout) === 'doubtful') return callout('warn', `Revision ${to} has taken over.`, h('p', evidence.warning));
+  return callout('good', `Revision ${to} has taken over.`, evidence && answers(evidence));
+}
+
+/**
+ * Says what the clients of the new revision have got.
+ * @param {{new: Record<string, number>, silent?: number}} evidence
+ */
+function answers({ new: { requests, errors, late = 0, abandoned = 0, cancelled = 0, unknown = 0 }, silent }) {
+  const unanswered = late + abandoned + cancelled + unknown;
+  if (requests + unanswered === 0) return false;
+
+  const missing = silent ? ' The counts of some traffic targets are missing.' : '';
+  if (unanswered === 0) return h('p', `It answered ${count(requests, 'request')}, and ${errors || 'none'} failed.${missing}`);
+  return h('p', `It answered ${count(requests, 'request')}, of which ${errors} failed; ${unanswered} more had no answer.${missing}`);
 }
 
 /** Returns what a step is declared to wait for. */
