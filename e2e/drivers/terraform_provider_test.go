@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -205,4 +206,27 @@ func TestTerraformProviderReports(t *testing.T) {
 	// A destroy needs no files.
 	harness.FailOn(t, errors.Join(os.Remove(p.folder+"/shop.hcl"), os.Remove(p.folder+"/policy.hcl")))
 	p.run("apply -destroy", "7 destroyed")
+}
+
+func TestTerraformProviderWarnsOfADoubtfulRelease(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	p := &terraformProject{harness.NewCluster(t), t.TempDir(), harness.DevelopmentTool(t, "tofu")}
+	p.write("rc", fmt.Sprintf("provider_installation {\n dev_overrides { \"instarhq/instar\" = %q }\n}\n",
+		harness.Built.Bin))
+	p.write("main.tf", fmt.Sprintf(terraformMain, p.Node.Address))
+	p.write("policy.hcl", "policy \"few\" {\n level = \"deny\"\n require = \"true\"\n message = \"never\"\n}\n")
+	p.write("shop.hcl", fmt.Sprintf(terraformService, harness.Built.Shop))
+	p.edit("shop.hcl", `port "http" {}`, fmt.Sprintf("port \"http\" {}\n route \"shop\" {\n listen = %q\n }", p.Listen))
+	p.run("apply", "Apply complete")
+
+	// The new route lets no customer in.
+	p.edit("shop.hcl", "listen = ", "allow = [\"192.0.2.0/24\"]\n listen = ", `bake          = "1s"`, `bake = "5s"`)
+	prints := p.begin("apply")
+	p.Await("the end of the bake", func() bool {
+		_, _ = harness.Visit(http.DefaultClient, "http://"+p.Listen) // instar must count it
+		r := p.Rollout()
+		return r.To == 2 && r.Phase.Done()
+	})
+	prints("Warning: Revision 2 of service shop serves, but is doubtful")
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -316,4 +317,17 @@ func TestResultNamesTheRequestsToADeadNode(t *testing.T) {
 	if err != nil || !strings.Contains(out, "30 requests") || strings.Contains(out, "none failed") {
 		t.Errorf("%v\n%s", err, out)
 	}
+}
+
+func TestProxyThatHangsGivesNoGoodResult(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	c, shop := shopBehind(t, "proxy", "")
+	c.Must(append(shop.release(http.StatusOK, `rollout { bake = "25s" }`), "-detach")...)
+	c.Await("the bake", func() bool { return c.Rollout().Phase == core.RolloutBaking })
+
+	proxy := c.DriverPid("traffic_proxy_local")
+	harness.FailOn(t, syscall.Kill(proxy, syscall.SIGSTOP))
+	t.Cleanup(func() { _ = syscall.Kill(proxy, syscall.SIGCONT) }) // instard may have replaced it
+	wantWarning(c, []string{"rollout", "watch", "shop/2"}, "the counts of some traffic targets are missing")
 }
