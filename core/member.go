@@ -128,6 +128,8 @@ type Member struct {
 	Certificates []Certificate `json:"certificates,omitempty"`
 	// Drain: the node's instances must move to other nodes, and it gets no new ones.
 	Drain *Drain `json:"drain,omitempty"`
+	// Fork: the node has stopped, because its log differs from the cluster's. Since level 15.
+	Fork *Fork `json:"fork,omitempty"`
 }
 
 // MemberState is the state of a membership.

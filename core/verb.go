@@ -130,6 +130,8 @@ const (
 	VerbClusterLeave     Verb = "cluster.leave"
 	VerbClusterMove      Verb = "cluster.move"
 	VerbClusterPrune     Verb = "cluster.prune"
+	VerbClusterForked    Verb = "cluster.forked"
+	VerbClusterRejoined  Verb = "cluster.rejoined"
 	VerbClusterRaise     Verb = "cluster.raise"
 	VerbClusterRecover   Verb = "cluster.recover"
 	VerbClusterRemove    Verb = "cluster.remove"

@@ -20,6 +20,8 @@ type adapter struct {
 	machine *fsm.Machine
 	fail    func(error)
 	sources func([]raft.Server) []fsm.Source
+	// checkReceived can refuse a state from the leader.
+	checkReceived func(*fsm.Incoming) error
 
 	mu       sync.Mutex
 	incoming *fsm.Incoming // complete, not yet installed
@@ -247,6 +249,9 @@ func (s *sink) Close() error {
 		sources := append([]fsm.Source{s.adapter.machine.RawRecords}, s.adapter.sources(s.servers)...)
 		if _, err := mendReceived(context.Background(), s.incoming, sources...); err != nil {
 			return err
+		}
+		if err := s.adapter.checkReceived(s.incoming); err != nil {
+			return errors.Join(err, s.incoming.Remove())
 		}
 	}
 	if err := s.incoming.Place(s.index, s.term, s.configuration, s.configIndex); err != nil {

@@ -47,6 +47,7 @@ type Config struct {
 	FSM fsm.Options
 
 	tune         func(*raft.Config) // for tests: lower limits
+	isRecovering bool               // Recover also opens a forked store, and one without Raft's log
 	segmentBytes int                // for tests: smaller files; 0: segmentBytes
 	watchEvery   time.Duration      // for tests: a shorter interval; 0: watchEvery
 	standstill   time.Duration      // for tests: a shorter time; 0: standstill

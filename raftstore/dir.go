@@ -22,6 +22,7 @@ import (
 //	lock          held by the process that uses the directory
 //	node.json     whose directory it is, and its format
 //	state.db      the state machine, package fsm
+//	forked.json   exists if the log differs from the cluster's: fork.go
 //	raft/*.wal    Raft's log
 //	raft/meta.json  which of these files are the log; Raft's term and vote
 type dir struct {
@@ -116,8 +117,8 @@ func (d *dir) checkNode(node string) error {
 	path := d.file(nodeFile)
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		if d.has(stateFile) || d.has(filepath.Join(raftDir, metaFile)) {
-			return core.Errorf(core.CodeCorrupt, "%s is missing, but %s is not empty", path, d.path).WithHint(restoreHint)
+		if Exists(d.path) {
+			return d.damagedNode(node, fmt.Errorf("%s is missing, but %s is not empty", path, d.path))
 		}
 		return d.writeNode(nodeInfo{Format: dirFormat, Node: node})
 	}
@@ -126,7 +127,7 @@ func (d *dir) checkNode(node string) error {
 	}
 	var info nodeInfo
 	if err := json.Unmarshal(data, &info); err != nil {
-		return core.Errorf(core.CodeCorrupt, "%s is damaged: %w", path, err).WithHint(restoreHint)
+		return d.damagedNode(node, fmt.Errorf("%s is damaged: %w", path, err))
 	}
 	if info.Format > dirFormat {
 		return core.Errorf(core.CodeUnsupported, "%s: the directory is in format %d, this instard reads format %d",
@@ -134,13 +135,25 @@ func (d *dir) checkNode(node string) error {
 			WithHint("run the version of instard that wrote it, or a newer one")
 	}
 	if want, err := info.encode(); err != nil || !bytes.Equal(data, want) {
-		return core.Errorf(core.CodeCorrupt, "%s is damaged: its checksum is wrong", path).WithHint(restoreHint)
+		return d.damagedNode(node, fmt.Errorf("%s is damaged: its checksum is wrong", path))
 	}
 	if info.Node != node {
 		return core.Errorf(core.CodeInvalid, "%s belongs to node %q, not to %q", d.path, info.Node, node).
-			WithHint("a node keeps its name; give a new node an empty directory")
+			WithHint("a node keeps its name: configure the name %q, or give the new node a directory of its own", info.Node)
 	}
 	return nil
+}
+
+// damagedNode returns the error for a node.json that cannot be used. The file has only the name of the node, but only
+// an operator knows whether the directory is of this one.
+func (d *dir) damagedNode(node string, cause error) error {
+	content, err := nodeInfo{Format: dirFormat, Node: node}.encode()
+	if err != nil {
+		return err
+	}
+	return core.Errorf(core.CodeCorrupt, "%w", cause).
+		WithHint("if this is the store of node %s, nothing is lost: run `echo '%s' >%q`, and start instard",
+			node, bytes.TrimSpace(content), d.file(nodeFile))
 }
 
 func (d *dir) writeNode(info nodeInfo) error {
@@ -150,7 +163,3 @@ func (d *dir) writeNode(info nodeInfo) error {
 	}
 	return durable.WriteFile(d.file(nodeFile), data, 0o600)
 }
-
-// restoreHint is the hint for a damaged directory.
-const restoreHint = "keep a copy of the data directory, then start with an empty one and restore a snapshot or, in a " +
-	"cluster, let the node join again"

@@ -164,6 +164,7 @@ func (s *Store) watchElections() {
 		_, ready := s.leader.get()
 		select {
 		case <-seen:
+			s.suspect() // voters that have forgotten their term can use its number again
 		case <-ready:
 		case <-s.stopping.Done():
 			return

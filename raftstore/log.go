@@ -67,6 +67,8 @@ type durableLog struct {
 	fail  func(error)
 	keep  func() uint64 // entries after this one are not deleted from the beginning of the log; nil: all can be deleted
 	down  atomic.Bool
+
+	checkCut func(first uint64) error // can refuse to delete the end of the log from an entry; nil: none
 }
 
 var errLogDown = errors.New("an earlier write to the log failed")
@@ -122,6 +124,12 @@ func checkSum(entry *raft.Log) error {
 func (l *durableLog) DeleteRange(first, last uint64) error {
 	if l.down.Load() {
 		return errLogDown
+	}
+	// Raft also deletes the beginning of the log, and all of it after a snapshot.
+	if begin, err := l.FirstIndex(); err == nil && l.checkCut != nil && first > begin {
+		if err := l.checkCut(first); err != nil {
+			return err
+		}
 	}
 	if end, err := l.LastIndex(); err == nil && l.keep != nil && last < end {
 		last = min(last, l.keep())
@@ -292,6 +300,9 @@ func openCheckedLog(d *dir, position fsm.Position, config *Config, fail func(err
 			log, err = nil, damaged("%v", p)
 		}
 	}()
+	if config.isRecovering && LacksLog(d.path) {
+		position = fsm.Position{} // there is nothing to compare
+	}
 	meta, err := openLogMeta(filepath.Join(path, metaFile), position.RaftIndex == 0)
 	if err != nil {
 		return nil, err

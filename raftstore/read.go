@@ -172,7 +172,8 @@ func (s *Store) tree(ctx context.Context, size uint64, read func(audit.Nodes, co
 func (s *Store) Verify(ctx context.Context) error { return s.machine.Verify(ctx) }
 
 // ReadIndex returns a sequence number that includes everything that was committed on any node before the call. After
-// WaitApplied with this number, reads on this node are linearizable. It works on every node.
+// WaitApplied with this number, reads on this node are linearizable. It works on every node that has the
+// history of the leader.
 func (s *Store) ReadIndex(ctx context.Context) (seq uint64, err error) {
 	if err := ctx.Err(); err != nil {
 		return 0, core.Errorf(core.CodeTimeout, "read index: %w", err)
@@ -181,7 +182,7 @@ func (s *Store) ReadIndex(ctx context.Context) (seq uint64, err error) {
 		seq, err = s.readIndexHere(ctx)
 		return err
 	}, func(leader forward.Peer) (err error) {
-		seq, err = s.config.Forward.ReadIndex(ctx, leader)
+		seq, err = s.readIndexAt(ctx, leader)
 		if core.CodeOf(err) == core.CodeTimeout && ctx.Err() == nil {
 			// Unlike a transaction, this request can always be repeated.
 			err = core.Errorf(core.CodeUnavailable, "read index: %w", err)

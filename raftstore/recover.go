@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -43,12 +45,13 @@ type Recovered struct {
 // Recover turns the store in a directory into a cluster with one node. Use it if most voters of the cluster are lost
 // for good. It keeps everything in the directory. Records that only the lost voters had are lost, and it is not known
 // which. The log continues with a new generation, so that its records cannot be confused with those of a lost voter
-// that returns. Such a voter must join again with an empty directory.
+// that returns. Such a voter must join again with an empty directory. If Raft's log was moved aside, Recover continues
+// from the state file alone.
 //
 // Run it on the node with the latest position, while no other voter is running. Otherwise two parts of the cluster
 // would continue independently.
 func Recover(ctx context.Context, config RecoverConfig) (result Recovered, err error) {
-	s, err := openOffline(config)
+	s, err := openOffline(config, true)
 	if err != nil {
 		return result, err
 	}
@@ -84,14 +87,18 @@ func Recover(ctx context.Context, config RecoverConfig) (result Recovered, err e
 	if err := s.dropLog(); err != nil {
 		return result, err
 	}
+	if err := os.Remove(s.dir.file(forkFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return result, err
+	}
 	result.Receipt, err = s.lineageReceipt(ctx, s.machine.Identity())
 	return result, err
 }
 
 // openOffline opens the files of a store without Raft.
-func openOffline(config RecoverConfig) (*Store, error) {
+func openOffline(config RecoverConfig, isRecovering bool) (*Store, error) {
 	c := Config{Dir: config.Dir, Node: config.Node, Now: config.Now, Logger: config.Logger, Join: true}
 	c.FSM.OpenDamaged = true
+	c.isRecovering = isRecovering
 	if err := c.complete(); err != nil {
 		return nil, err
 	}
@@ -172,7 +179,7 @@ func (s *Store) nextTerm() (last, term uint64, err error) {
 	if err != nil {
 		return 0, 0, err
 	}
-	term++
+	term = max(term, s.machine.Position().RaftTerm) + 1
 	return max(last, s.machine.Position().RaftIndex), term, s.log.WAL.SetUint64([]byte(currentTerm), term)
 }
 

@@ -140,7 +140,7 @@ func RepairStopped(ctx context.Context, dir string, snapshot io.Reader) (core.St
 		return core.StoreRepair{}, core.Errorf(core.CodeCorrupt, "%s in %s is damaged: %w", nodeFile, dir, err)
 	}
 
-	s, err := openOffline(RecoverConfig{Dir: dir, Node: info.Node})
+	s, err := openOffline(RecoverConfig{Dir: dir, Node: info.Node}, false)
 	if err != nil {
 		return core.StoreRepair{}, err
 	}

@@ -276,7 +276,7 @@ func (s *Store) identityAfter(incoming *fsm.Incoming, isEmpty func() bool) (fsm.
 		return identity, core.Errorf(core.CodeConflict,
 			"the snapshot is of cluster %s/%s, this store is of %s/%s and has %d records",
 			identity.Cluster, identity.ID, now.Cluster, now.ID, s.Seq()).
-			WithHint("restore it into an empty data directory")
+			WithHint("restore it on a node that has no cluster yet, or choose a snapshot of this cluster")
 	}
 	if now.ID == identity.ID {
 		identity.Generation = max(identity.Generation, now.Generation)

@@ -28,6 +28,7 @@ type Store struct {
 	queue     *queue
 	leader    leadership
 	barriers  barriers
+	history   comparisons
 	settling  single
 	election  election
 	installs  installs // watch's alone
@@ -84,6 +85,7 @@ func Open(ctx context.Context, config Config) (*Store, error) {
 func newStore(config Config) *Store {
 	s := &Store{config: config, failed: make(chan error, 1), queue: newQueue(config.Now, config.Node)}
 	s.leader.init()
+	s.history.wake = make(chan struct{}, 1)
 	s.stopping, s.stop = context.WithCancelCause(context.Background())
 	return s
 }
@@ -94,6 +96,9 @@ func (s *Store) openFiles() (alone bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	if err := s.checkNotForked(); err != nil && !s.config.isRecovering {
+		return false, err
+	}
 	if !s.dir.has(stateFile) && s.dir.has(raftDir+"/"+metaFile) {
 		s.config.Logger.Warn("the state file is missing, rebuilding it from the log", "file", s.dir.file(stateFile))
 	}
@@ -102,7 +107,7 @@ func (s *Store) openFiles() (alone bool, err error) {
 	options.AfterFunc, options.Failed, options.Stall = time.AfterFunc, s.fail, s.config.DiskStall
 	s.machine, err = fsm.Open(s.dir.file(stateFile), options)
 	if err != nil {
-		return false, err
+		return false, withRemains(err, fsm.Position{})
 	}
 	identity := s.machine.Identity()
 	if s.config.Cluster != "" && identity.ID != "" && s.config.Cluster != identity.Cluster {
@@ -112,13 +117,14 @@ func (s *Store) openFiles() (alone bool, err error) {
 	}
 	s.log, err = openCheckedLog(s.dir, s.machine.Position(), &s.config, s.fail)
 	if err != nil {
-		return false, err
+		return false, withRemains(err, s.machine.Position())
 	}
 	s.log.keep = func() uint64 {
 		_, before := s.machine.Durable()
 		return before.RaftIndex
 	}
-	s.adapter = &adapter{machine: s.machine, fail: s.fail, sources: s.sourcesOf}
+	s.adapter = &adapter{machine: s.machine, fail: s.fail, sources: s.sourcesOf, checkReceived: s.checkReceived}
+	s.log.checkCut = s.checkCut
 	s.transport = s.config.Transport
 	if s.transport == nil {
 		_, s.transport = raft.NewInmemTransport(raft.ServerAddress(s.config.Node))

@@ -6,10 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/raftstore/forward"
 	"github.com/instarhq/instar/raftstore/fsm"
 )
 
@@ -29,6 +26,9 @@ func (s *Store) watch() {
 		select {
 		case <-s.stopping.Done():
 			return
+		case <-s.history.wake:
+			s.compare()
+			continue
 		case <-ticker.C:
 		}
 		s.compare()
@@ -114,95 +114,6 @@ func (s *Store) watchMembers() {
 			s.config.Logger.Warn("a member answers, is behind and gets nothing: restart its instard", "node", m.Name,
 				"lag", m.Lag, "for", m.Stuck)
 		}
-	}
-}
-
-// Nodes compare their logs. The same records in the same order have the same root. So a node with another root has lost
-// or changed records, and must neither answer nor lead.
-
-const comparePatience = 3 * time.Second
-
-// compare compares this node with the leader.
-func (s *Store) compare() {
-	if leader, ok := s.leaderPeer(); ok {
-		s.compareWith(leader)
-	}
-}
-
-func (s *Store) compareWith(leader forward.Peer) {
-	ctx, cancel := context.WithTimeout(s.stopping, comparePatience)
-	defer cancel()
-	mine, err := s.Head(ctx)
-	if err != nil || mine.Size == 0 {
-		return
-	}
-	theirs, err := s.config.Forward.Compare(ctx, leader, mine)
-	if err != nil {
-		s.config.Logger.Debug("the log was not compared", "with", leader.Node, "error", err)
-		return
-	}
-	if differ(mine, theirs) {
-		s.settle(mine)
-	}
-}
-
-// differ reports whether two heads contradict each other.
-func differ(a, b core.TreeHead) bool {
-	return a.Origin == b.Origin && a.Size == b.Size && a.Root != b.Root
-}
-
-// compareFor answers a peer. If the heads differ, this node also starts settle, because it may be the wrong one.
-func (s *Store) compareFor(ctx context.Context, peer string, theirs core.TreeHead) (core.TreeHead, error) {
-	if s.Seq() < theirs.Size || s.Origin() != theirs.Origin {
-		return core.TreeHead{}, core.Errorf(core.CodeUnavailable, "node %q is at record %d of %s",
-			s.config.Node, s.Seq(), s.Origin())
-	}
-	mine, err := s.HeadAt(ctx, theirs.Size)
-	if err != nil {
-		return mine, err
-	}
-	if differ(mine, theirs) {
-		s.config.Logger.Error("another node's log differs from this one's", "peer", peer, "size", theirs.Size,
-			"root", mine.Root, "theirs", theirs.Root)
-		if s.IsLeader() {
-			s.settling.Do(func() { s.settle(mine) })
-		}
-	}
-	return mine, nil
-}
-
-// settle finds the wrong node after a difference. It requests the root at this size from every voter. The store stops
-// if more voters have one other root than have its own. If the numbers are equal, the leader's root is right.
-func (s *Store) settle(mine core.TreeHead) {
-	ctx, cancel := context.WithTimeout(s.stopping, comparePatience)
-	defer cancel()
-	servers, err := s.servers()
-	if err != nil {
-		return
-	}
-	votes := make(map[core.Hash]int)
-	for _, server := range servers {
-		if server.Suffrage != raft.Voter {
-			continue
-		}
-		if string(server.ID) == s.config.Node {
-			votes[mine.Root]++
-			continue
-		}
-		theirs, err := s.config.Forward.Compare(ctx,
-			forward.Peer{Node: string(server.ID), Address: string(server.Address)}, mine)
-		if err == nil && theirs.Origin == mine.Origin && theirs.Size == mine.Size {
-			votes[theirs.Root]++
-		}
-	}
-	for root, count := range votes {
-		if root == mine.Root || count < votes[mine.Root] || count == votes[mine.Root] && s.IsLeader() {
-			continue
-		}
-		s.fail(core.Errorf(core.CodeCorrupt,
-			"the log of node %q has the root %s at record %d, %d other voters have %s: this node's state is not the cluster's",
-			s.config.Node, mine.Root, mine.Size, count, root).WithHint(restoreHint))
-		return
 	}
 }
 

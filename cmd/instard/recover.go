@@ -11,6 +11,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/daemon"
+	"github.com/instarhq/instar/core/platform/aside"
 )
 
 func clusterCommand() *cli.Command {
@@ -23,7 +24,7 @@ func clusterCommand() *cli.Command {
 				"command on the one with the\n" +
 				"latest state (see docs/operation/cluster.md). Changes that only the lost voters had are lost. Every other " +
 				"node must join again\n" +
-				"with an empty data directory.",
+				"with a new data directory. Keep the old ones, which have the volumes of those nodes.",
 			Flags: []cli.Flag{
 				configFlag(), dataDirFlag(), &cli.BoolFlag{Name: "yes", Usage: "do not ask"},
 				&cli.StringFlag{Name: "reason", Usage: "why; kept in the audit log"},
@@ -62,7 +63,7 @@ func recoverCluster(c *cli.Context) error {
 	}
 	if !c.Bool("yes") {
 		sure, err := confirm(
-			"The other voters of this cluster can then only join again with an empty data directory. Continue? [y/N] ")
+			"The other voters of this cluster can then only join again with a new data directory. Continue? [y/N] ")
 		if err != nil || !sure {
 			return err
 		}
@@ -88,9 +89,11 @@ func recoverCluster(c *cli.Context) error {
 			r.Uncertain)
 	}
 	if len(r.Former) > 0 {
-		fmt.Fprintf(w, "removed members: %s. Each must join again with an empty data directory\n",
-			strings.Join(r.Former, " "))
+		fmt.Fprintf(w, "removed members: %s. Each must join again with %s\n",
+			strings.Join(r.Former, " "), aside.NewDataDir)
+		fmt.Fprintf(w, "next: start instard here, then: instar cluster token create\n")
+		return nil
 	}
-	fmt.Fprintf(w, "next: start instard here, then: instar cluster token create\n")
+	fmt.Fprintf(w, "next: start instard here\n")
 	return nil
 }

@@ -35,7 +35,7 @@ func repairStore(c *cli.Context) error {
 		return err
 	case result.Left.Severe:
 		return core.Errorf(core.CodeCorrupt, "the store is still damaged: %s", result.Left.Text).
-			WithHint("try another snapshot file, or restore a backup into an empty data directory")
+			WithHint("try another snapshot file. If none has these records, start instard: it names the way that loses least")
 	case result.Left.Text != "":
 		return core.Errorf(core.CodeCorrupt, "instard can start, but %s", result.Left.Text).
 			WithHint("start it, and then run: instar snapshot repair")

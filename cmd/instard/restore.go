@@ -13,7 +13,7 @@ import (
 
 func restoreCommand() *cli.Command {
 	return &cli.Command{
-		Name: "restore", Usage: "prepare an empty data directory to start from a snapshot",
+		Name: "restore", Usage: "prepare a data directory without a store to start from a snapshot",
 		UsageText: "instard restore -data-dir DIR FILE\n" +
 			"instard restore -config /etc/instar/instard.hcl s3://backups/main-g1-s2041-20261123T015000Z.instar",
 		Description: "Verifies the snapshot and copies it into the data directory; the next start of instard " +

@@ -81,15 +81,15 @@ func (s *service) checkConfiguration(err error) {
 	}
 }
 
-// checkEnd ends the restarts if the node has left its cluster, now or earlier, if it is a clone, or if the
-// block of a target is wrong.
+// checkEnd ends the restarts if the node has left its cluster, now or earlier, if it is a clone, if its store
+// needs an operator, or if the block of a target is wrong.
 func (s *service) checkEnd(err error, dataDir string) {
 	var diagnostics *nodeconfig.Error
 	record, _ := cluster.LoadRecord(dataDir) // if it cannot be read, err says so
 	switch {
 	case errors.Is(err, daemon.ErrLeft), record != nil && record.Phase == cluster.PhaseLeft:
 		s.status = exitLeft
-	case errors.As(err, &diagnostics), errors.Is(err, datadir.ErrClone):
+	case errors.As(err, &diagnostics), errors.Is(err, datadir.ErrClone), errors.Is(err, daemon.ErrStoreUnusable):
 		s.status = exitConfiguration
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/aside"
 	"github.com/instarhq/instar/core/platform/identity/token"
 	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/core/state"
@@ -118,7 +119,7 @@ func (c *Cluster) admit(ctx context.Context, request *joinRequest) (admission, e
 			if !ok || m.State != core.MemberActive || m.Reason != reason {
 				return core.Errorf(core.CodeDenied, "node %q has joined with this key before, and was removed or replaced since",
 					request.Node).
-					WithHint("remove its data directory, and join with a new token")
+					WithHint("join with a new token, and with %s", aside.NewDataDir)
 			}
 			m.Certificates = append(slices.Clone(m.Certificates), issued.Record())
 			state.Members.Put(tx, request.Node, m)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/aside"
 	"github.com/instarhq/instar/core/platform/identity/ca"
 	"github.com/instarhq/instar/core/platform/identity/credentials"
 	"github.com/instarhq/instar/core/platform/mesh"
@@ -119,7 +120,7 @@ func SignInterim(dataDir string, record *Record, now time.Time) (time.Time, erro
 	if core.IsNotFound(err) {
 		return time.Time{}, core.Errorf(core.CodeConflict,
 			"node %q does not have the key of the CA, which only voters have", record.Node).
-			WithHint("instar cluster remove %s, then let the machine join again with an empty data directory", record.Node)
+			WithHint("instar cluster remove %s, then let the machine join again with %s", record.Node, aside.NewDataDir)
 	}
 	if err != nil {
 		return time.Time{}, err

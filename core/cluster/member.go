@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/aside"
 	"github.com/instarhq/instar/core/platform/identity/credentials"
 	"github.com/instarhq/instar/core/state"
 )
@@ -45,6 +46,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 		if err := c.followStore(); err != nil {
 			return err
 		}
+		c.reportReturn(ctx)
 		wait := followEvery
 		if !reported {
 			reported = c.reportAddress(ctx)
@@ -100,7 +102,7 @@ func (c *Cluster) followStore() error {
 	}
 	if isMember && m.State == core.MemberRemoved && !c.hasLeft() {
 		return core.Errorf(core.CodeDenied, "node %q was removed from the cluster: %s", c.cfg.Node, m.Reason).
-			WithHint("to use the machine again: instard teardown, then an empty data directory and a new join token")
+			WithHint("to use the machine again: instard teardown, then join with a new token, and with %s", aside.NewDataDir)
 	}
 	return nil
 }

@@ -9,8 +9,10 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/aside"
 	"github.com/instarhq/instar/core/platform/identity/keyfile"
 )
 
@@ -29,6 +31,14 @@ const (
 
 // IdentityDir returns the directory of a node's credentials.
 func IdentityDir(dataDir string) string { return filepath.Join(dataDir, identityDir) }
+
+// MembershipFiles returns the files and folders that make a data directory that of a member, as far as they exist.
+func MembershipFiles(dataDir string) []string {
+	return slices.DeleteFunc([]string{filepath.Join(dataDir, recordFile), IdentityDir(dataDir)}, func(path string) bool {
+		_, err := os.Lstat(path)
+		return err != nil
+	})
+}
 
 // Phase is the phase of a node's membership.
 type Phase string
@@ -68,7 +78,7 @@ func LoadRecord(dataDir string) (*Record, error) {
 	var r Record
 	if err := json.Unmarshal(data, &r); err != nil {
 		return nil, core.Errorf(core.CodeCorrupt, "%s cannot be decoded: %w", path, err).
-			WithHint("restore it, or let the node join again with an empty directory after instar cluster remove NODE")
+			WithHint("restore it, or run instar cluster remove NODE, and let the node join again with %s", aside.NewDataDir)
 	}
 	if r.Format != core.Format {
 		return nil, core.Errorf(core.CodeUnsupported, "%s has format %d, this instard reads format %d",
@@ -92,12 +102,12 @@ func (r *Record) Save(dataDir string) error {
 func (r *Record) Check(node, name string) error {
 	if r.Phase == PhaseLeft {
 		return core.Errorf(core.CodeConflict, "node %q has left the cluster %q permanently", r.Node, r.Name).
-			WithHint("to use the machine again, give it an empty data directory and join")
+			WithHint("to use the machine again, join with %s", aside.NewDataDir)
 	}
 	if r.Node != node {
 		return core.Errorf(core.CodeInvalid, "the data directory belongs to node %q, the configuration says %q",
 			r.Node, node).
-			WithHint("a node keeps its name; give a new node an empty directory")
+			WithHint("a node keeps its name: configure the name %q, or give the new node %s", r.Node, aside.NewDataDir)
 	}
 	if name != "" && r.Name != "" && r.Name != name {
 		return core.Errorf(core.CodeInvalid, "the data directory belongs to cluster %q, the configuration says %q",

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/aside"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
 )
@@ -73,7 +74,7 @@ func (g *Registry) CheckPeer(peer identity.Peer) error {
 	defer g.mu.RUnlock()
 	if node, revoked := g.revoked[peer.Serial]; revoked {
 		return core.Errorf(core.CodeDenied, "certificate %s of node %q was revoked", peer.Serial, node).
-			WithHint("the node was removed from the cluster; it can join again with an empty data directory")
+			WithHint("the node was removed from the cluster; it can join again with %s", aside.NewDataDir)
 	}
 	return nil
 }

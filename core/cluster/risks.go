@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/aside"
 	"github.com/instarhq/instar/core/platform/clock"
 	"github.com/instarhq/instar/sdk/kit/english"
 )
@@ -76,6 +77,9 @@ func memberRisks(m *core.MemberView, hasLeader bool, add addRisk) {
 	switch {
 	case m.Member.State == core.MemberLeaving:
 		add(core.ProblemMember, core.SeverityNotice, name, "", "%s is leaving: %s", name, m.Member.Reason)
+	case m.Member.Fork != nil:
+		add(core.ProblemLogForked, core.SeverityCritical, name, adviseOnFork(name, m.Member.Fork), "%s",
+			describeFork(name, m.Member.Fork))
 	case !m.Reachable && m.Status != nil && m.Status.Planned:
 		add(core.ProblemNodeDown, core.SeverityNotice, name, remedy, "%s is %s", name, m.Status.Text())
 	case m.Status != nil && m.Status.Flapping:
@@ -182,7 +186,7 @@ func explainNoLeader(s *core.ClusterStatus) (message, hint string) {
 	if reason, removed := removalReason(s); removed {
 		return fmt.Sprintf("node %s was removed from the cluster (%s)", s.Node, reason),
 			"its instances and proxies keep running: instard teardown ends them; to use the machine again, join with " +
-				"an empty data directory"
+				aside.NewDataDir
 	}
 	if own := invalidCertificate(s, s.Node); own != nil {
 		return fmt.Sprintf("%s cannot reach a leader, because %s", s.Node, own.Message), own.Hint

@@ -22,6 +22,7 @@ const (
 	addressPath   = "/cluster/address"
 	storedPath    = "/cluster/address/stored"
 	locationPath  = "/cluster/here"
+	forkPath      = "/cluster/fork"
 	leavePath     = "/cluster/leave"
 	drainPath     = "/cluster/drain"
 	replicaPath   = "/cluster/replica"
@@ -41,6 +42,7 @@ func (c *Cluster) registerHandlers() {
 	c.cfg.Mesh.HandleFunc("POST "+addressPath, onLeader(c, c.storeAddress))
 	c.cfg.Mesh.HandleFunc("POST "+storedPath, onLeader(c, c.tellAddress))
 	c.cfg.Mesh.HandleFunc("POST "+drainPath, onLeader(c, c.drainPeer))
+	c.cfg.Mesh.HandleFunc("POST "+forkPath, onLeader(c, c.storeFork))
 	c.cfg.Mesh.HandleFunc("POST "+leavePath, onLeader(c, c.removePeer))
 	c.cfg.Mesh.HandleFunc("POST "+locationPath, c.receiveLocation)
 	c.cfg.Mesh.HandleFunc("POST "+floatingPath, c.serveAddressCheck)

@@ -22,7 +22,8 @@ type Recovered struct {
 }
 
 // Recover makes a node the only voter of its cluster after the permanent loss of most others. No daemon may use the
-// data directory. The other nodes join again with empty directories. See raftstore.Recover.
+// data directory. The other nodes join again with new directories. It also continues a standalone node whose Raft log
+// was damaged, and is moved aside. See raftstore.Recover.
 func Recover(ctx context.Context, dataDir string, meta core.Meta, logger hclog.Logger) (out Recovered, err error) {
 	dir, err := datadir.Open(dataDir, false)
 	if err != nil {
@@ -33,21 +34,31 @@ func Recover(ctx context.Context, dataDir string, meta core.Meta, logger hclog.L
 	if err != nil {
 		return out, err
 	}
-	if record == nil || record.Phase != cluster.PhaseMember {
+	config := raftstore.RecoverConfig{Dir: dir.File("store"), Meta: meta, Logger: logger}
+	switch {
+	case record != nil && record.Phase == cluster.PhaseMember:
+		config.Node = record.Node
+		config.Also = func(ctx context.Context, r core.Reader) ([]core.Op, error) {
+			return cluster.RecoverMembership(ctx, r, record.Node, time.Now())
+		}
+	case record == nil && raftstore.LacksLog(config.Dir):
+		node, err := dir.ReadNode()
+		if err != nil {
+			return out, err
+		}
+		config.Node = node.Node
+	default:
 		return out, core.Errorf(core.CodeConflict, "%s is not a member's of a cluster of several nodes", dataDir).
 			WithHint("recover is for clusters that have lost most of their voters; on one node there is nothing to recover")
 	}
-	recovered, err := raftstore.Recover(ctx, raftstore.RecoverConfig{
-		Dir: dir.File("store"), Node: record.Node, Address: record.Node, Meta: meta, Logger: logger,
-		Also: func(ctx context.Context, r core.Reader) ([]core.Op, error) {
-			return cluster.RecoverMembership(ctx, r, record.Node, time.Now())
-		},
-	})
+
+	config.Address = config.Node
+	recovered, err := raftstore.Recover(ctx, config)
 	if err != nil {
 		return out, err
 	}
 	return Recovered{
-		Node: record.Node, Receipt: recovered.Receipt, Previous: recovered.Previous, Former: recovered.Former,
+		Node: config.Node, Receipt: recovered.Receipt, Previous: recovered.Previous, Former: recovered.Former,
 		Uncertain: recovered.Uncertain,
 	}, nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/instarhq/instar/core/cluster"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/feature/backup/restore"
+	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/server"
 	"github.com/instarhq/instar/core/server/clusterapi"
@@ -63,7 +64,13 @@ func (s *setup) init(ctx context.Context, name string) (core.Joined, error) {
 			configured, name)
 	}
 	record := &cluster.Record{Phase: cluster.PhaseFounding, Node: s.daemon.cfg.Node, Name: name}
-	if err := m.choose(record, func() error { return record.Save(s.daemon.cfg.DataDir) }); err != nil {
+	err := m.choose(record, func() error {
+		if err := s.daemon.checkStoreIsNotLost(); err != nil {
+			return err
+		}
+		return record.Save(s.daemon.cfg.DataDir)
+	})
+	if err != nil {
 		return core.Joined{}, err
 	}
 	s.chosen <- record
@@ -204,6 +211,11 @@ const identityEvery = 20 * time.Millisecond
 func (d *Daemon) awaitIdentity(ctx context.Context) error {
 	tick := time.NewTicker(identityEvery)
 	defer tick.Stop()
+	if d.store.ClusterID() == "" && datadir.HasNode(d.dir.Path()) {
+		defer d.member.wait(d.member.waits())
+		d.member.wait("a leader that sends it the store, which this node has lost. If no other voter is left, run " +
+			"`instard cluster recover` on a worker, or restore a backup")
+	}
 	for d.store.ClusterID() == "" {
 		select {
 		case <-tick.C:
@@ -216,7 +228,7 @@ func (d *Daemon) awaitIdentity(ctx context.Context) error {
 	if r := d.member.record; r != nil && r.ID != "" && r.ID != d.store.ClusterID() {
 		return core.Errorf(core.CodeCorrupt, "the store is of cluster %s, the node is a member of %s",
 			d.store.ClusterID(), r.ID).
-			WithHint("the data directory is a mixture of two: begin with an empty one and join again")
+			WithHint("the store is from another data directory: %s", adviseToFetch(d.dir.File("store"), "foreign"))
 	}
 	return nil
 }
@@ -269,7 +281,7 @@ func (d *Daemon) startCluster(ctx context.Context) (err error) {
 
 // ErrLeft ends the daemon of a node that has left its cluster. It is not a failure.
 var ErrLeft = errors.New(
-	"this node has left the cluster; its data directory is of no use any more (instard teardown ends what still runs)")
+	"this node has left the cluster; its data directory cannot start again (instard teardown ends what still runs)")
 
 // apiNames returns the names and addresses at which clients reach the API.
 func apiNames(c *Config) []string {

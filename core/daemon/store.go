@@ -6,6 +6,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/cluster"
+	"github.com/instarhq/instar/core/feature/backup/restore"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/raftstore"
@@ -27,6 +28,10 @@ func (d *Daemon) openDir(context.Context) (err error) {
 }
 
 func (d *Daemon) openStore(ctx context.Context) (err error) {
+	if err := d.checkStoreIsNotLost(); err != nil {
+		return err
+	}
+
 	config := raftstore.Config{
 		Dir: d.dir.File("store"), Node: d.cfg.Node, Cluster: d.cfg.Cluster, Logger: d.log.Named("store"),
 		Observer: d.telemetry, Now: d.wall.Now,
@@ -37,9 +42,12 @@ func (d *Daemon) openStore(ctx context.Context) (err error) {
 		d.member.store(&config)
 		config.Forward = measuredForwarder{d.member.forwarder, d.telemetry}
 	}
+	if request, _ := restore.Pending(d.dir); request != nil { // restoreStaged reports an error
+		config.Join = false // a former member must lead to restore
+	}
 	d.store, err = raftstore.Open(ctx, config)
 	if err != nil {
-		return err
+		return d.adviseOnDamage(err)
 	}
 	if err := d.restoreStaged(ctx); err != nil {
 		return errors.Join(err, d.store.Close())
@@ -47,14 +55,7 @@ func (d *Daemon) openStore(ctx context.Context) (err error) {
 	if d.member != nil {
 		d.serveMesh()
 	}
-	d.background("store", func(ctx context.Context) error {
-		select {
-		case err := <-d.store.Failed():
-			return err
-		case <-ctx.Done():
-			return nil
-		}
-	})
+	d.background("store", d.watchStore)
 	return nil
 }
 

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"time"
 
@@ -35,8 +36,11 @@ func (d *Daemon) awaitUsableStore(ctx context.Context) error {
 		return nil
 	}
 	if servers, _ := d.store.Servers(); d.member == nil || len(servers) < 2 {
-		return core.Errorf(core.CodeCorrupt, "the store in %s is damaged: %s", d.dir.File("store"), d.store.Damage().Text).
-			WithHint("%s. If none has these records, restore a backup into an empty data directory", remedy)
+		damage := fmt.Errorf("the store in %s is damaged: %s", d.dir.File("store"), d.store.Damage().Text)
+		if raftstore.CanRebuild(d.dir.File("store")) {
+			return unusable(damage, d.adviseOnStore(true))
+		}
+		return unusable(damage, remedy+". If none has these records, "+d.adviseOnStore(true))
 	}
 
 	defer d.member.wait(d.member.waits())

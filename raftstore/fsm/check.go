@@ -16,8 +16,7 @@ import (
 )
 
 // advice is the hint of every error for a damaged file.
-const advice = "keep a copy of the file, then restore it from a snapshot or, in a cluster, start this node with an " +
-	"empty data directory"
+const advice = "restart instard: it checks its store, and names the way out that loses least"
 
 // guard runs work. It converts panics and faults, also of bbolt, into an error for the file at path. bbolt does not
 // check its pages: it panics on a damaged one, and a page after the end of a truncated file causes a fault.

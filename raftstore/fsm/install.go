@@ -245,6 +245,15 @@ func (in *Incoming) Head() (identity Identity, head core.TreeHead, err error) {
 	return identity, head, err
 }
 
+// RootAt returns the root of the first records in the file.
+func (in *Incoming) RootAt(size uint64) (root core.Hash, err error) {
+	err = in.read(func(v *view) (err error) {
+		root, err = audit.RootAt(v.node, size)
+		return err
+	})
+	return root, err
+}
+
 // List returns all objects of a kind in the verified file, like Machine.List.
 func (in *Incoming) List(
 	_ context.Context, kind core.Kind, prefix string, at uint64,

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/aside"
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
@@ -38,6 +39,6 @@ func (d *Dir) CheckNoClone(node string) error {
 
 func (d *Dir) cloneError(finding string) error {
 	return core.Errorf(core.CodeConflict, "%s: %w", finding, ErrClone).
-		WithHint("to add this machine, give it another name and an empty data directory, and join. To move the node "+
-			"here, stop instard there for good, run `sudo rm %q`, and start instard here", d.File(cloneFile))
+		WithHint("to add this machine, give it another name and %s, and join. To move the node "+
+			"here, stop instard there for good, run `sudo rm %q`, and start instard here", aside.NewDataDir, d.File(cloneFile))
 }

@@ -3,6 +3,8 @@
 package datadir
 
 import (
+	"crypto/ed25519"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,10 +15,12 @@ import (
 	"strconv"
 	"strings"
 
+	"golang.org/x/mod/sumdb/note"
 	"golang.org/x/sys/unix"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/audit"
+	"github.com/instarhq/instar/core/platform/aside"
 	"github.com/instarhq/instar/core/platform/driverhost"
 	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
 	"github.com/instarhq/instar/core/platform/nodesettings"
@@ -137,6 +141,9 @@ const Output = "output"
 // Links is the file with the addresses of the node's links.
 const Links = "links.json"
 
+// NodeFile returns the path of node.json. With it, the directory has had a cluster.
+func (d *Dir) NodeFile() string { return d.File(nodeFile) }
+
 // WriteNode replaces node.json.
 func (d *Dir) WriteNode(r *Node) error {
 	r.Format = core.Format
@@ -181,11 +188,36 @@ func (d *Dir) Signer(cluster, node string) (secret, public string, err error) {
 	if err != nil {
 		return "", "", fmt.Errorf("signing key: %w", err)
 	}
-	publicText, err := os.ReadFile(d.File("signer.pub"))
+
+	secret = strings.TrimSpace(string(secretText))
+	public, err = publicKeyOf(secret)
 	if err != nil {
-		return "", "", fmt.Errorf("signing key: %w", err)
+		return "", "", core.Errorf(core.CodeCorrupt, "%s is damaged: %w", d.File("signer.key"), err).
+			WithHint("run `%s && %s`, and start instard. It makes a new key. Give the new signer.pub to your auditors, who "+
+				"need the former one for earlier checkpoints",
+				aside.Move(d.File("signer.key"), "damaged"), aside.Move(d.File("signer.pub"), "former"))
 	}
-	return strings.TrimSpace(string(secretText)), strings.TrimSpace(string(publicText)), nil
+
+	// The secret half has the public one, so that file can be written again.
+	if stored, _ := os.ReadFile(d.File("signer.pub")); strings.TrimSpace(string(stored)) != public {
+		err = d.Replace("signer.pub", []byte(public+"\n"), 0o644)
+	}
+	return secret, public, err
+}
+
+// publicKeyOf returns the public half of a key of package note: PRIVATE+KEY+NAME+HASH+BASE64.
+func publicKeyOf(secret string) (string, error) {
+	signer, err := note.NewSigner(secret)
+	if err != nil {
+		return "", err
+	}
+	key, err := base64.StdEncoding.DecodeString(strings.SplitN(secret, "+", 5)[4])
+	if err != nil {
+		return "", err
+	}
+
+	seed := key[1:] // after the number of the algorithm
+	return note.NewEd25519VerifierKey(signer.Name(), ed25519.NewKeyFromSeed(seed).Public().(ed25519.PublicKey))
 }
 
 // Replace replaces a file durably.

@@ -8,6 +8,7 @@ import (
 	"github.com/instarhq/instar/core/deploy/nodes"
 	"github.com/instarhq/instar/core/observe/losses"
 	"github.com/instarhq/instar/core/observe/problems"
+	"github.com/instarhq/instar/core/platform/aside"
 	"github.com/instarhq/instar/core/server/route"
 	"github.com/instarhq/instar/core/state"
 )
@@ -171,7 +172,7 @@ func (h Members) init(ctx context.Context, meta core.Meta, _ *initInput) (core.J
 // join refuses: a node that can join has the operations of Setup.
 func (h Members) join(context.Context, core.Meta, *joinInput) (core.Joined, error) {
 	return core.Joined{}, core.Errorf(core.CodeConflict, "node %q already has a state or is a member", h.Node).
-		WithHint("a node joins with an empty data directory")
+		WithHint("a node joins with %s", aside.NewDataDir)
 }
 
 func (h Members) listTokens(context.Context, *struct{}) (tokenListBody, error) {

@@ -111,7 +111,7 @@ func (s *site) chooseBackup(ctx context.Context) (err error) {
 	}
 	if s.begun != "" && chosen.Name != s.begun {
 		return ui.Failed("this node has the state of backup %s already", s.begun).
-			WithHint("continue without -from, or begin again with an empty data directory")
+			WithHint("continue without -from, or begin again with a new data directory; keep the old one, which has the volumes")
 	}
 	for _, other := range s.catalog.Backups("") {
 		if other.ClusterID != chosen.ClusterID && !backupindex.IsName(from) {

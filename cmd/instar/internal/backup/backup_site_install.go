@@ -108,7 +108,8 @@ func (s *site) checkEmpty(ctx context.Context) error {
 	services, err := s.api.Services(ctx, client.List{})
 	if len(services.Items) > 0 || s.equipment.config.Member != nil {
 		return ui.Failed("node %s is not empty", s.node).
-			WithHint("a lost cluster needs an instard that has started with an empty data directory")
+			WithHint("a lost cluster needs an instard that has started with a new data directory; " +
+				"keep the old one, which has the volumes")
 	}
 	return err
 }

@@ -50,7 +50,7 @@ func (u commands) snapshotRepair(c *cli.Context, api *client.Client) (err error)
 	if left := result.Left; left.Text != "" {
 		hint := "give it an older snapshot file: instar snapshot repair FILE. "
 		if left.Severe {
-			hint += "Otherwise the node needs an empty data directory: let it join again, or restore a backup"
+			hint += "If none has these records, restart instard there: it names the way that loses least"
 		} else {
 			hint += "To go on without these records: instar snapshot repair -accept-damage"
 		}

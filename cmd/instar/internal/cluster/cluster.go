@@ -57,7 +57,7 @@ func (u commands) clusterCommand() *cli.Command {
 			{
 				Name: "remove", Usage: "remove a lost node from the cluster", ArgsUsage: "NODE",
 				Description: "Example:\n  instar cluster remove n3\n\nRevokes its certificate and replaces its instances " +
-					"on other nodes. The node can join again with an empty data\n" +
+					"on other nodes. The node can join again with a new data\n" +
 					"directory. If most voters are lost, use instard cluster recover instead.",
 				Flags: append(follow.WaitFlags("it is not a member any more, and has no instances"),
 					&cli.BoolFlag{Name: "force", Usage: "also remove a node that is reachable"}, reason),

@@ -12,6 +12,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/audit"
+	"github.com/instarhq/instar/core/platform/aside"
 	"github.com/instarhq/instar/core/platform/bucket"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/snapshotfile"
@@ -68,8 +69,9 @@ func Keep(
 ) (*Staged, error) {
 	if d.HasStore() {
 		return nil, core.Errorf(core.CodeConflict, "%s has a state already", d.Path()).
-			WithHint("a running cluster is restored by its leader: instar snapshot restore FILE; a machine that begins " +
-				"anew needs an empty data directory")
+			WithHint("a running cluster is restored by its leader: instar snapshot restore FILE. If this store cannot be "+
+				"used any more, run `%s`, and repeat the command. That keeps the volumes",
+				aside.Move(d.File("store"), "former"))
 	}
 	if err := os.MkdirAll(d.File(stageDir), 0o700); err != nil {
 		return nil, fmt.Errorf("restore: %w", err)

@@ -40,7 +40,7 @@ export async function planRemoval(node) {
   const plan = {
     label: `Remove ${node}`,
     title: `Remove ${node} from the cluster`,
-    effect: 'A removed node can join again only with an empty data directory. If you can start it again, do that instead.',
+    effect: 'A removed node can join again only with a new data directory. Keep the old one, which has its volumes. If you can start it again, do that instead.',
   };
   const lost = await lostData(node);
   if (!canAdminister()) return { ...plan, details: [lost, callout('info', 'Only an administrator can remove a node.')] };
