@@ -167,6 +167,8 @@ type InstanceStatus struct {
 	SlowStart *SlowStart `json:"slow_start,omitempty"`
 	// Undestroyed says why its driver has not destroyed it yet, if that fails or takes long. Older members ignore it.
 	Undestroyed string `json:"undestroyed,omitempty"`
+	// Killed: all its processes have got SIGKILL, but some wait in the kernel. Only for a failover. Since level 15.
+	Killed bool `json:"killed,omitempty"`
 }
 
 // SlowStart has what may explain why an instance does not become healthy.

@@ -44,6 +44,8 @@ type Node struct {
 	Scans bool `json:"scans,omitempty"`
 	// VolumeProblems are about the sources of volumes of running instances, sorted by volume.
 	VolumeProblems []VolumeProblem `json:"volume_problems,omitempty"`
+	// BadDisks are the disks of volumes and copies that fail, sorted by path. Since level 15.
+	BadDisks []BadDisk `json:"bad_disks,omitempty"`
 	// VolumeDir is the directory with the volumes that instar manages; empty: unknown. Since level 11.
 	VolumeDir string `json:"volume_dir,omitempty"`
 	// Transfers: the node has rsync, so it can send and receive volumes. Since level 10.

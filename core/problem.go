@@ -181,6 +181,7 @@ const (
 	ProblemUnguarded       ProblemCode = "unguarded"
 	ProblemDriver          ProblemCode = "driver"
 	ProblemDiskFull        ProblemCode = "disk_full"
+	ProblemDiskFails       ProblemCode = "disk_fails"
 	ProblemStoreDamaged    ProblemCode = "store_damaged"
 	ProblemMemoryLow       ProblemCode = "memory_low"
 	ProblemMachine         ProblemCode = "machine"

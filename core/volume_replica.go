@@ -128,6 +128,10 @@ const (
 type Failover struct {
 	// Silent is when the leader found that the former node does not answer; zero: it answers, but sends no data.
 	Silent time.Time `json:"silent,omitzero"`
+	// DiskFailed is since when the disk of the volumes had stored nothing at the latest, if that was the cause.
+	// DiskReport is the BadDisk.Since of that report. Both exist since level 15.
+	DiskFailed time.Time `json:"disk_failed,omitzero"`
+	DiskReport time.Time `json:"disk_report,omitzero"`
 	// Away: instard had left that node in an orderly way, so its instances ran for up to FenceAfterAway longer.
 	Away bool `json:"away,omitempty"`
 	// Fenced: the former node stops all instances by itself. Otherwise an operator must know that it is off.
@@ -135,7 +139,7 @@ type Failover struct {
 	// Confirmed: an operator has chosen the copy, and accepted its loss.
 	Confirmed bool `json:"confirmed,omitempty"`
 	// Taken is the moment of the copy's data. All later writes are lost. Loss is the time from then until the former
-	// node fell silent, or with Away until it stopped its instances.
+	// node fell silent or its disk failed, or with Away until it stopped its instances.
 	Taken time.Time `json:"taken,omitzero"`
 	Loss  Duration  `json:"loss,omitempty"`
 }
@@ -144,6 +148,9 @@ type Failover struct {
 func (m *VolumeMove) LossText() string {
 	f := m.Failover
 	text := fmt.Sprintf("up to %s of writes, those after %s", f.Loss, f.Taken.UTC().Format("2006-01-02 15:04:05 MST"))
+	if !f.DiskFailed.IsZero() {
+		return text + " (more if the program acknowledged writes before they were on the disk)"
+	}
 	if f.Silent.IsZero() || f.Away {
 		return text
 	}

@@ -55,6 +55,7 @@ func (d *Daemon) parts() []part {
 		{"links", everyNode, d.startLinks, nil},
 		{"copies of volumes", memberOnly, d.startVolumeCopies, nil},
 		{"former data of volumes", everyNode, d.startVolumeSweep, nil},
+		{"tests of disks", everyNode, d.startDiskTests, nil},
 		{"output of instances", everyNode, d.startOutput, nil},
 		{"agent", everyNode, d.startAgent, nil},
 		{"floating addresses", memberOnly, d.startAddresses, d.stopAddresses},

@@ -3,10 +3,13 @@ package daemon
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
+	"path/filepath"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/node/volumes/backups"
+	"github.com/instarhq/instar/core/node/volumes/disks"
 	"github.com/instarhq/instar/core/node/volumes/fence"
 	"github.com/instarhq/instar/core/node/volumes/replica"
 	"github.com/instarhq/instar/core/node/volumes/volumecopy"
@@ -81,6 +84,18 @@ func (d *Daemon) startVolumeSweep(context.Context) error {
 		})
 	}
 	d.background("copies of volumes", func(ctx context.Context) error { return d.state.RunUnfrozen(ctx, d.replicas.Run) })
+	return nil
+}
+
+// startDiskTests reports the disks of volumes that hang, or that refuse writes.
+func (d *Daemon) startDiskTests(context.Context) error {
+	dir, err := filepath.Abs(d.volumesConfig().Dir)
+	if err != nil {
+		return fmt.Errorf("directory of the volumes: %w", err)
+	}
+
+	watcher := &disks.Watcher{Node: d.cfg.Node, Dir: dir, State: d.state, Logger: d.log.Named("disks")}
+	d.background("tests of disks", func(ctx context.Context) error { return d.state.RunUnfrozen(ctx, watcher.Run) })
 	return nil
 }
 

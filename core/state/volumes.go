@@ -77,6 +77,9 @@ func busyWith(r Reader, owner string, selects func(volume string) bool) string {
 	move, _ := VolumeMoveOf(r, owner)
 	// A silent node starts nothing anyway, and its instances must stay if it returns in time.
 	if move.IsSwitching() || move.State == core.VolumeFencing && move.Failover.Silent.IsZero() {
+		if move.To == "" {
+			return "its data has failed over"
+		}
 		return "its data has moved to node " + move.To
 	}
 	if RevertOf(r, owner) != nil {
@@ -206,6 +209,17 @@ func InterruptedAt(r Reader, service string) string {
 		}
 	}
 	return ""
+}
+
+// BadDiskOf returns the disk of a node that fails, and has one of some volumes or its copy; nil: there is none.
+func BadDiskOf(r Reader, node string, volumes ...core.VolumeName) *core.BadDisk {
+	described, _ := Nodes.Get(r, node)
+	for _, disk := range described.BadDisks {
+		if slices.ContainsFunc(volumes, func(v core.VolumeName) bool { return slices.Contains(disk.Volumes, v.ID()) }) {
+			return &disk
+		}
+	}
+	return nil
 }
 
 // HasDetour reports whether one of two members reaches the other only through a third, or only with small packets.

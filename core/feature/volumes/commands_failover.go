@@ -175,13 +175,13 @@ func requestedFailover(r state.Reader, service string, now time.Time) (core.Volu
 	case last.IsActive():
 		return last, g, checkNoVolumeJob(r, service)
 	}
-	canMove := !isSilent(r, g.Node) && state.RevertOf(r, service) == nil
+	canMove := !isSilent(r, g.Node) && state.RevertOf(r, service) == nil && state.BadDiskOf(r, g.Node, g.Volumes...) == nil
 	for _, replica := range g.Replicas(r) {
 		if replica.State == core.ReplicaCurrent && canMove {
 			return last, g, core.Errorf(core.CodeConflict, "node %s has the volumes of %s, and answers", g.Node, service).
 				WithObject(core.KindService, service).
 				WithHint("a move loses nothing: instar volume move %s -to %s. If the disk has failed, repeat this command "+
-					"when the copies are behind", service, replica.Node)
+					"when the status says so, or the copies are behind", service, replica.Node)
 		}
 	}
 	move := newFailover(r, &g, now.UTC().Round(0))

@@ -18,7 +18,7 @@ import (
 // when it has seen the record for longer than any instance can have left. No two clocks are compared for that.
 
 // leaveNode begins what takes a service with failover = "auto" away from its node: a move if the machine shuts down,
-// and a failover if it is silent.
+// and a failover if it is silent or its disk fails.
 func (s *step) leaveNode() {
 	g, _ := state.ReplicatedOf(s.tx, s.service)
 	last, _ := state.VolumeMoveOf(s.tx, s.service)
@@ -26,20 +26,44 @@ func (s *step) leaveNode() {
 		return
 	}
 	node, _ := state.Nodes.Get(s.tx, g.Node)
+	fault := whyMustLeave(s.tx, &g)
 	switch {
 	case !g.HasWholeCopy(s.tx):
-	case !isSilent(s.tx, g.Node):
+	case fault == "":
 		s.moveBeforeShutdown(&node, &last)
-	case last.IsActive():
+	case last.IsActive() && isSilent(s.tx, g.Node):
 		(&step{tx: s.tx, service: last.Service, now: s.now}).failMove(&last, "node "+g.Node+" does not answer")
+	case last.IsActive():
+		(&step{tx: s.tx, service: last.Service, now: s.now}).failMove(&last, fault)
 	default:
 		m := newFailover(s.tx, &g, s.now)
-		if last.Cancelled && last.Failover != nil && last.Failover.Silent.Equal(m.Failover.Silent) {
+		if last.Cancelled && last.Failover != nil && hasSameCause(last.Failover, m.Failover) {
 			return // what a person took back stays back
 		}
-		m.By, m.Reason = loop.Principal, state.WhyUnavailable(s.tx, g.Node, core.NodeUnreachable)
+		m.By, m.Reason = loop.Principal, fault
 		s.putMove(&m, core.VerbVolumeFailover, m.Reason)
 	}
+}
+
+// whyMustLeave returns why volumes cannot stay on their node; empty: they can. A failover kills the instance, which
+// may still answer reads. So a bad disk is a reason only if the service could start from a copy.
+func whyMustLeave(r state.Reader, g *state.Replicated) string {
+	if silence := state.WhyUnavailable(r, g.Node, core.NodeUnreachable); silence != "" {
+		return silence
+	}
+
+	disk := state.BadDiskOf(r, g.Node, g.Volumes...)
+	isUsable := func(replica core.VolumeReplica) bool {
+		return replica.State != core.ReplicaEmpty && checkCanFailOver(r, g, replica.Node) == nil
+	}
+	if disk == nil || !slices.ContainsFunc(g.Replicas(r), isUsable) {
+		return ""
+	}
+	return disk.Text(g.Node)
+}
+
+func hasSameCause(a, b *core.Failover) bool {
+	return a.Silent.Equal(b.Silent) && a.DiskReport.Equal(b.DiskReport)
 }
 
 // moveBeforeShutdown begins a move to a copy if a machine shuts down. Each shutdown gets one attempt.
@@ -63,6 +87,10 @@ func newFailover(r state.Reader, g *state.Replicated, now time.Time) core.Volume
 		for _, replica := range g.Replicas(r) {
 			f.Silent = cmp.Or(replica.Silent, f.Silent)
 		}
+	} else if disk := state.BadDiskOf(r, g.Node, g.Volumes...); disk != nil {
+		// The node's clock is not compared with this one, so the loss may count too much, but never too little.
+		f.DiskFailed = now.Add(-core.DiskPatience)
+		f.DiskReport = disk.Since
 	}
 	return core.VolumeMove{
 		Format: core.Format, Service: g.Service, Name: newMoveName(r), From: g.Node, State: core.VolumeFencing,
@@ -81,6 +109,8 @@ func isAway(r state.Reader, node string) bool {
 func lossOf(f *core.Failover, age time.Duration, at time.Time) core.Duration {
 	var idle time.Duration
 	switch {
+	case !f.DiskFailed.IsZero():
+		idle = max(0, at.Sub(f.DiskFailed))
 	case f.Silent.IsZero():
 	case !f.Away:
 		idle = max(0, at.Sub(f.Silent))
@@ -131,17 +161,39 @@ func (s *step) advanceFailover(name string, waited time.Duration) time.Duration 
 		s.putMove(&m, core.VerbVolumeUpdate, "instard has left node "+m.From)
 	}
 	left := fenceTime(&m, &g) - waited
-	if m.Failover.Silent.IsZero() {
-		users := state.Started(s.usersOf(&m))
+
+	// A node that answers stops its instances for an operator. In an automatic failover they go on until their guards
+	// kill them, because the disk may recover before that.
+	isAskedToStop := m.Failover.Silent.IsZero() && m.Failover.Confirmed
+	if isAskedToStop {
+		users := s.liveUsersOf(&m)
 		s.stopUsers(users, "it fails over to node "+m.To)
-		if len(users) > 0 {
-			return 0
+		switch {
+		case len(users) == 0:
+			left = 0
+		case !isGuarded(s.tx, &m, &g):
+			return 0 // only the node can tell when they have ended
 		}
-	} else if left > 0 {
+	}
+	if left > 0 {
 		return left
 	}
 	s.switchToCopy(&m, &g)
 	return 0
+}
+
+// liveUsersOf returns the instances that may still acknowledge writes to the volumes of a failover.
+func (s *step) liveUsersOf(m *core.VolumeMove) []state.DataUser {
+	return slices.DeleteFunc(state.Started(s.usersOf(m)), func(user state.DataUser) bool {
+		status, _ := state.InstanceStatuses.Get(s.tx, user.ID)
+		return status.Killed
+	})
+}
+
+// isGuarded reports whether guards kill all instances on the former node, so that the time of the fence proves their
+// end.
+func isGuarded(r state.Reader, m *core.VolumeMove, g *state.Replicated) bool {
+	return m.Failover.Fenced && g.IsAuto() && g.Unguarded(r) == ""
 }
 
 // fenceTime returns how long instances may run after the record of a failover.
@@ -158,10 +210,16 @@ func fenceTime(m *core.VolumeMove, g *state.Replicated) time.Duration {
 // whyWithdrawn returns why a failover must end without a switch; empty: it goes on.
 func (s *step) whyWithdrawn(m *core.VolumeMove, g *state.Replicated) string {
 	silence := state.WhyUnavailable(s.tx, m.From, core.NodeUnreachable)
+	isOfDisk := !m.Failover.DiskFailed.IsZero()
+	hasRecovered := isOfDisk && silence == "" && state.BadDiskOf(s.tx, m.From, g.Volumes...) == nil
+	// A bad disk often takes instard with it. Guards end the instances nevertheless.
+	outlastsSilence := isOfDisk && isGuarded(s.tx, m, g)
 	switch {
 	case silence == "" && !m.Failover.Silent.IsZero():
 		return "node " + m.From + " answers again"
-	case silence != "" && m.Failover.Silent.IsZero():
+	case hasRecovered && !m.Failover.Confirmed:
+		return "the disk on node " + m.From + " works again"
+	case silence != "" && m.Failover.Silent.IsZero() && !outlastsSilence:
 		return silence // the operator has not confirmed that it is off
 	case !slices.Equal(m.Volumes, g.Volumes) || !slices.Equal(slices.Sorted(slices.Values(m.Services())), g.Services):
 		return "the service has other volumes now, or shares them with other services"
@@ -218,6 +276,9 @@ func checkCanFailOver(r state.Reader, g *state.Replicated, to string) *core.Erro
 		return core.Errorf(core.CodeConflict, "the copy on %s is not known to be newer than the volumes", to).
 			WithHint("use %s", revert.Text())
 	}
+	if disk := state.BadDiskOf(r, to, g.Volumes...); disk != nil {
+		return core.Errorf(core.CodeConflict, "%s", disk.Text(to))
+	}
 	_, err := planning.Move{Service: g.Service, From: g.Node, To: to, FromCopy: true}.Target(r)
 	return err
 }
@@ -231,7 +292,7 @@ func (s *step) whyNotAutomatic(m *core.VolumeMove, g *state.Replicated) string {
 		return ""
 	case state.RevertOf(s.tx, m.Service) != nil:
 		return "its volumes were reverted, and may have writes that the copy lacks"
-	case !f.Fenced || !g.IsAuto() || g.Unguarded(s.tx) != "":
+	case !isGuarded(s.tx, m, g):
 		return "an instance without a guard may still run on node " + m.From
 	case node.Shutdown != nil && !node.Shutdown.Ended.IsZero():
 		return "node " + m.From + " has shut down in order, and has all the data when it returns"
@@ -282,7 +343,8 @@ func (s *step) failOver(m *core.VolumeMove) {
 	}
 	s.clearBackoff(m.Services())
 	s.deleteReports(m)
-	m.State, m.Awaits, m.Stopped, m.Ended = core.VolumeMoved, "", cmp.Or(m.Failover.Silent, m.Created), s.now
+	m.State, m.Awaits, m.Ended = core.VolumeMoved, "", s.now
+	m.Stopped = cmp.Or(m.Failover.Silent, m.Failover.DiskFailed, m.Created)
 	s.putMove(m, core.VerbVolumeFailedOver, fmt.Sprintf("from node %s to node %s; lost: %s", m.From, m.To, m.LossText()))
 }
 
@@ -327,7 +389,8 @@ func (s *step) abandonData(m *core.VolumeMove, service string) (id string) {
 	v := core.VolumeSnapshot{
 		Format: core.Format, Service: service, Name: freeSnapshotName(s.tx, service, s.now), Node: m.From,
 		Revision: svc.Active, By: m.By, Reason: "left by the failover to " + m.To, Purpose: core.PurposeAbandoned,
-		State: core.VolumeAbandoned, Abandoned: true, Created: s.now, Taken: cmp.Or(m.Failover.Silent, s.now),
+		State: core.VolumeAbandoned, Abandoned: true, Created: s.now,
+		Taken: cmp.Or(m.Failover.Silent, m.Failover.DiskFailed, s.now),
 	}
 	if state.RevertOf(s.tx, service) != nil {
 		v.Reverted, v.Reason = true, "reverted to older data, and "+v.Reason

@@ -192,3 +192,112 @@ func TestCopiesAreReplaced(t *testing.T) {
 		c.wantCopies()
 	})
 }
+
+// breakDisks makes some nodes report the disk of db, and the others none.
+func (c *cluster) breakDisks(nodes ...string) {
+	c.put(func(tx *state.Tx) {
+		for name, node := range state.Nodes.All(tx) {
+			switch {
+			case !slices.Contains(nodes, name):
+				node.BadDisks = nil
+			case node.BadDisks == nil:
+				node.BadDisks = []core.BadDisk{{Fault: core.DiskHangs, Since: time.Now(), Volumes: []string{"db/data"}}}
+			}
+			state.Nodes.Put(tx, name, node)
+		}
+	})
+}
+
+// reportCopy answers a failover with the copy on n2.
+func (c *cluster) reportCopy() {
+	c.put(func(tx *state.Tx) {
+		name := c.failover().Name
+		state.VolumeStatuses.Put(tx, core.VolumeStatusID("n2", "db", name), core.VolumeStatus{
+			Format: 1, Node: "n2", Service: "db", Job: name, State: core.VolumeSaved,
+			At: time.Now(), Taken: time.Now().Add(-30 * time.Second),
+		})
+	})
+}
+
+func TestFailoverFromABadDisk(t *testing.T) {
+	setStatus := func(c *cluster, do func(*core.InstanceStatus)) {
+		c.put(func(tx *state.Tx) { change(tx, state.InstanceStatuses, "db-a", do) })
+	}
+	unguard := func(c *cluster) { setStatus(c, func(s *core.InstanceStatus) { s.Guarded = false }) }
+	confirm := func(c *cluster) {
+		c.put(func(tx *state.Tx) {
+			change(tx, state.VolumeMoves, "db", func(m *core.VolumeMove) {
+				m.To, m.Failover = "n2", new(*m.Failover)
+				m.Failover.Confirmed = true
+			})
+		})
+	}
+	for name, test := range map[string]struct {
+		meanwhile func(c *cluster) // 10 s after the first record
+		want      core.VolumeState
+		after     time.Duration
+	}{
+		"it stays bad":       {func(*cluster) {}, core.VolumeMoved, 25 * time.Second},
+		"instard ends, too":  {func(c *cluster) { c.nodeIs("n1", core.NodeUnreachable) }, core.VolumeMoved, 25 * time.Second},
+		"it recovers":        {func(c *cluster) { c.breakDisks() }, core.VolumeFailed, 10 * time.Second},
+		"no guard":           {unguard, core.VolumeFencing, 0},
+		"no guard, operator": {func(c *cluster) { unguard(c); confirm(c) }, core.VolumeFencing, 0},
+		"no guard, operator, killed": {func(c *cluster) {
+			unguard(c)
+			confirm(c)
+			setStatus(c, func(s *core.InstanceStatus) { s.Killed = true })
+		}, core.VolumeMoved, 12 * time.Second}, // each record takes a second
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newReplicated(t)
+				began := time.Now()
+				c.breakDisks("n1")
+				c.reportCopy()
+				<-time.After(time.Until(began.Add(10 * time.Second)))
+				test.meanwhile(c)
+				<-time.After(time.Hour)
+
+				move := c.failover()
+				if move.State != test.want || max(0, move.Ended.Sub(began)).Truncate(time.Second) != test.after {
+					t.Errorf("%s after %s: %+v", move.State, move.Ended.Sub(began), move)
+				}
+			})
+		})
+	}
+}
+
+func TestNoFailoverAmongBadDisks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newReplicated(t)
+		c.breakDisks("n1", "n2", "n3", "n4")
+		c.wantCopies("n2", "n3")
+		if move := c.failover(); move.Failover != nil {
+			t.Errorf("a failover would only kill the instance: %+v", move)
+		}
+
+		c.breakDisks("n2")
+		c.fillCopies()
+		c.wantCopies("n3", "n4")
+	})
+}
+
+func TestCancelledFailoverFromABadDiskStaysBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newReplicated(t)
+		c.breakDisks("n1")
+		c.put(func(tx *state.Tx) {
+			change(tx, state.VolumeMoves, "db", func(m *core.VolumeMove) { m.State, m.Cancelled = core.VolumeFailed, true })
+		})
+		<-time.After(time.Hour)
+		if !c.failover().Cancelled {
+			t.Errorf("it has begun again: %+v", c.failover())
+		}
+
+		c.breakDisks()
+		c.breakDisks("n1")
+		if c.failover().State != core.VolumeFencing {
+			t.Errorf("the next fault has none: %+v", c.failover())
+		}
+	})
+}

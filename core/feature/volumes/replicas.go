@@ -108,7 +108,8 @@ func (s *step) followSource(replica *core.VolumeReplica, g *state.Replicated, is
 func (s *step) replaceReplicas(g *state.Replicated, replicas []core.VolumeReplica) {
 	var kept, surplus []core.VolumeReplica
 	var nodes []string
-	poor := poorHolders(s.tx, g.Node)
+	broken := withBadDisks(s.tx)
+	poor := slices.Concat(behindDetours(s.tx, g.Node), broken)
 	for _, best := range []core.ReplicaState{core.ReplicaCurrent, core.ReplicaBehind, core.ReplicaEmpty} {
 		for _, replica := range replicas {
 			isWanted := len(kept) < g.Copies-1 && !replica.DiskFails && !slices.Contains(poor, replica.Node)
@@ -125,8 +126,8 @@ func (s *step) replaceReplicas(g *state.Replicated, replicas []core.VolumeReplic
 	}
 	for len(kept) < g.Copies-1 {
 		node, err := planning.Move{Service: g.Service, From: g.Node, Except: slices.Concat(nodes, poor)}.Target(s.tx)
-		if err != nil && len(nodes) < g.Copies-1 { // a poor holder is better than none
-			node, err = planning.Move{Service: g.Service, From: g.Node, Except: nodes}.Target(s.tx)
+		if err != nil && len(nodes) < g.Copies-1 { // a holder behind a detour is better than none
+			node, err = planning.Move{Service: g.Service, From: g.Node, Except: slices.Concat(nodes, broken)}.Target(s.tx)
 		}
 		if err != nil {
 			return // the status says why
@@ -147,9 +148,18 @@ func (s *step) replaceReplicas(g *state.Replicated, replicas []core.VolumeReplic
 	}
 }
 
-// poorHolders returns the nodes that should hold a copy only if no other can: its syncs would load a third node, and
+func withBadDisks(r state.Reader) (nodes []string) {
+	for name, node := range state.Nodes.All(r) {
+		if len(node.BadDisks) > 0 {
+			nodes = append(nodes, name)
+		}
+	}
+	return nodes
+}
+
+// behindDetours returns the nodes that should hold a copy only if no other can: its syncs would load a third node, and
 // end with it.
-func poorHolders(r state.Reader, source string) (nodes []string) {
+func behindDetours(r state.Reader, source string) (nodes []string) {
 	for name := range state.Nodes.All(r) {
 		if state.HasDetour(r, name, source) {
 			nodes = append(nodes, name)

@@ -33,6 +33,9 @@ func (w *worker) destroy(ctx context.Context, recording *archive.Recording) {
 	}
 	pause := retry.Backoff{First: 500 * time.Millisecond, Most: 30 * time.Second}
 	defer time.AfterFunc(left+stuckAfter, w.reportStuck).Stop()
+	destroying, stop := context.WithCancel(ctx)
+	defer stop()
+	w.watchForFailover(destroying, left)
 	for {
 		killed, err := w.destroyOnce(ctx, left)
 		switch {

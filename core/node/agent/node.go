@@ -47,7 +47,8 @@ func (a *Agent) publishNode(targets []core.Target) {
 	}
 	write := func(tx *state.Tx) {
 		stored, _ := state.Nodes.Get(tx, node.Name)
-		node.Away = stored.Away // core/node/volumes/fence writes it
+		node.Away = stored.Away         // core/node/volumes/fence writes it
+		node.BadDisks = stored.BadDisks // core/node/volumes/disks writes them
 		keepGivenUp(stored.Targets, node.Targets)
 		if string(jsonOf(stored)) != string(jsonOf(node)) {
 			state.Nodes.Put(tx, node.Name, node)

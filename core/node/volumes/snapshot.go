@@ -19,6 +19,8 @@ const (
 	shortPass      = 200 * time.Millisecond
 	// settleLimit is how long the snapshot of a shared volume waits for a moment in which no writer starts or stops.
 	settleLimit = 2 * time.Minute
+	// badDiskRetry is the pause between attempts to set data aside on a disk that refuses writes.
+	badDiskRetry = 10 * time.Second
 )
 
 // NotFreezableError says why the instance of a service cannot be frozen, although its driver answers.
@@ -68,7 +70,12 @@ func (n *Node) volumeSnapshotStep(dir volumedir.Dir, s *core.VolumeSnapshot) vol
 			if err := n.Instances.DestroyReplaced(ctx, s); err != nil {
 				return core.VolumeStatus{}, err
 			}
+
+			// After a failover from a bad disk, the data is still there, and can be set aside when the disk works again.
 			copies, err := dir.Abandon(ctx, s)
+			for volumedir.FaultOf(err) != "" && retry.Pause(ctx, badDiskRetry) == nil {
+				copies, err = dir.Abandon(ctx, s)
+			}
 			return core.VolumeStatus{State: core.VolumeSaved, Volumes: copies}, err
 		}
 	case core.VolumeRemoving:

@@ -136,6 +136,8 @@ func (c causes) follows(r, ofNode *core.Risk) bool {
 		return c.followsLink(r, ofNode.Node) || c.followsLink(r, ofNode.Subject)
 	case core.ProblemNodeCertificate:
 		return ofNode.Subject == inTraffic && r.Code == core.ProblemInstanceUnreachable && c.needs(r.Service, ofNode.Node)
+	case core.ProblemDiskFails:
+		return r.Service != "" && c.followsBadDisk(r, ofNode.Node)
 	case core.ProblemDiskFull:
 		replica, _ := state.VolumeReplicas.Get(c.view, core.VolumeReplicaID(r.Service, ofNode.Node))
 		return r.Subject == ofNode.Node && replica.DiskFails

@@ -15,10 +15,23 @@ func replicaRisks(v *state.View) (out []core.Risk) {
 		move, _ := state.VolumeMoveOf(v, g.Service)
 		command := "instar volume failover " + g.Service
 		held := state.CheckNotReverted(v, g.Service)
-		switch silence := state.WhyUnavailable(v, g.Node, core.NodeUnreachable); {
+		fault := state.WhyUnavailable(v, g.Node, core.NodeUnreachable)
+		var disk *core.BadDisk
+		if fault == "" {
+			disk = state.BadDiskOf(v, g.Node, g.Volumes...)
+		}
+		if disk != nil {
+			fault = disk.Text(g.Node)
+		}
+
+		switch {
 		case held != nil && move.State != core.VolumeFencing:
 			out = append(out, serviceRisk(g.Service, core.ProblemVolumeReverted, core.SeverityCritical, held.Hint,
 				"%s", held.Message))
+		case move.State == core.VolumeFencing && move.Awaits != "" && disk != nil:
+			out = append(out, serviceRisk(g.Service, core.ProblemFailover, core.SeverityCritical,
+				"repair the disk, or see what would be lost: "+command,
+				"service %s does not fail over by itself: %s", g.Service, move.Awaits))
 		case move.State == core.VolumeFencing && move.Awaits != "" && !canFailOver(v, g.Service):
 			out = append(out, serviceRisk(g.Service, core.ProblemFailover, core.SeverityCritical,
 				"bring node "+g.Node+" or that of a copy back. To restore older data instead, first: "+command+" -cancel",
@@ -35,10 +48,10 @@ func replicaRisks(v *state.View) (out []core.Risk) {
 			out = append(out, serviceRisk(g.Service, core.ProblemFailover, core.SeverityCritical,
 				"to prevent that: "+command+" -cancel",
 				"service %s fails over as soon as no instance can write on node %s", g.Service, g.Node))
-		case canFailOver(v, g.Service):
+		case canFailOver(v, g.Service), disk != nil && g.HasWholeCopy(v):
 			out = append(out, serviceRisk(g.Service, core.ProblemFailover, core.SeverityCritical,
 				"`"+command+"` says which writes that loses, "+savedBeside(v, g.Service)+"and asks",
-				"service %s can start from a copy of its volumes: %s", g.Service, silence))
+				"service %s can start from a copy of its volumes: %s", g.Service, fault))
 		default:
 			out = slices.Concat(out, copyRisks(v, &g), comparisonRisks(v, &g), guardRisks(v, &g))
 		}

@@ -58,8 +58,8 @@ func (f *Finder) ListWith(ctx context.Context, v *state.View, members *core.Clus
 	group.Wait()
 
 	l := List{Addresses: members.Addresses, view: v, now: f.Now()}
-	l.shared = slices.Concat(memberRisks(v, blocking, members.Risks), addressRisks(l.Addresses), usageRisks(reports),
-		storeRisks(reports), nodeRisks(v), unguardedRisks(v, l.now))
+	l.shared = slices.Concat(memberRisks(v, blocking, members.Risks), badDiskRisks(v), addressRisks(l.Addresses),
+		usageRisks(reports), storeRisks(reports), nodeRisks(v), unguardedRisks(v, l.now))
 	if len(blocking) == 0 { // otherwise the state is old, and nothing can be done about its problems
 		l.others = slices.Concat(f.clockRisk(), f.inState(v), certificateFileRisks(v, reports, f.Now()),
 			requestRisks(v, reports, l.now), artifactRisks(v, reports), unmeasuredRisks(v, reports), unread,

@@ -58,6 +58,9 @@ func whereWritesAre(v *state.View, loss *core.VolumeLoss) string {
 		return "they are only on the disk of " + loss.From + ", which was removed from the cluster"
 	case !exists || s.State == core.VolumeRemoving:
 		return "they were in snapshot " + loss.Snapshot + ", which was removed"
+	case s.State == core.VolumeAbandoned && isAnswering(v, s.Node):
+		return fmt.Sprintf("they are on the disk of %s, which keeps them as snapshot %s when it can write there",
+			s.Node, s.Name)
 	case s.State == core.VolumeAbandoned:
 		return fmt.Sprintf("they are on the disk of %s, which keeps them as snapshot %s when it returns", s.Node, s.Name)
 	case s.State == core.VolumeSaved:

@@ -1,6 +1,7 @@
 package guard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -117,26 +119,65 @@ func runFence(path string) error {
 		return err
 	}
 	_, _ = os.Stdout.WriteString("\n") // the lease counts even if its writer has ended
-	// A read during a write may mix two deadlines, so two reads must agree.
-	for expired := 0; expired < 2; {
-		_ = retry.Pause(context.Background(), pollEvery) // never fails
-		renewed, err := readLease(file)
-		if err == nil {
-			held = renewed
-		}
-		if isReleased(file, held.Cgroup) {
-			return nil
-		}
-		expired++
-		if SinceBoot() < held.Deadline {
-			expired = 0
-		}
+	hasExpired := awaitExpiry(held.Deadline, func() sighting {
+		renewed, _ := readLease(file) // it may be being written
+		return sighting{renewed.Deadline, isReleased(file, held.Cgroup)}
+	})
+	if !hasExpired {
+		return nil
 	}
 	for !isEmpty(held.Cgroup) {
 		kill(held.Cgroup)
 		_ = retry.Pause(context.Background(), pollEvery)
 	}
 	return nil
+}
+
+// sighting is what one look at a lease has found.
+type sighting struct {
+	deadline   time.Duration // 0: the lease could not be read
+	isReleased bool
+}
+
+// lookLimit is how long a guard waits for its disk. Twice that must be well within core.FenceMargin.
+const lookLimit = 500 * time.Millisecond
+
+// awaitExpiry returns true when a lease has expired, and false when it was released. If a look hangs with its disk,
+// the last deadline counts.
+func awaitExpiry(deadline time.Duration, look func() sighting) bool {
+	looks, found := make(chan struct{}, 1), make(chan sighting, 1)
+	defer close(looks)
+	go func() {
+		for range looks {
+			found <- look()
+		}
+	}()
+
+	isLooking := false
+	// A read during a write may mix two deadlines, so two reads must agree.
+	for expired := 0; expired < 2; {
+		_ = retry.Pause(context.Background(), pollEvery) // never fails
+		if !isLooking {
+			looks <- struct{}{}
+			isLooking = true
+		}
+
+		select {
+		case seen := <-found:
+			if seen.isReleased {
+				return false
+			}
+			deadline = cmp.Or(seen.deadline, deadline)
+			isLooking = false
+		case <-time.After(lookLimit):
+		}
+
+		expired++
+		if SinceBoot() < deadline {
+			expired = 0
+		}
+	}
+	return true
 }
 
 func isReleased(lease *os.File, cgroup string) bool {
@@ -162,4 +203,38 @@ func kill(cgroup string) {
 		}
 	}
 	_ = thaw(cgroup) // with cgroup v1, a frozen process does not die
+}
+
+// Kill sends SIGKILL to all processes of a group. It reports whether none of them can run its own code again: each has
+// ended, or has the signal and waits in the kernel.
+func Kill(cgroup string) bool {
+	kill(cgroup)
+	pids, err := processesIn(cgroup)
+	if err != nil {
+		return errors.Is(err, fs.ErrNotExist) && len(pids) == 0
+	}
+
+	for _, pid := range pids {
+		if !hasKillSignal(pid) {
+			return false
+		}
+	}
+	return true
+}
+
+// hasKillSignal reports whether SIGKILL is pending for a process. It stays so until the last thread has ended.
+func hasKillSignal(pid string) bool {
+	status, _ := os.ReadFile("/proc/" + pid + "/status") // if it has just ended, the next call does not list it
+	for line := range strings.Lines(string(status)) {
+		name, mask, _ := strings.Cut(strings.TrimSpace(line), ":\t")
+		if name != "ShdPnd" && name != "SigPnd" {
+			continue
+		}
+
+		pending, _ := strconv.ParseUint(mask, 16, 64) // 0 after an error
+		if pending&(1<<(unix.SIGKILL-1)) != 0 {
+			return true
+		}
+	}
+	return false
 }

@@ -62,3 +62,15 @@ func TestFencesOfAnEarlierBootAreForgotten(t *testing.T) {
 		t.Errorf("got %v, and the files %v", all, left)
 	}
 }
+
+func TestFenceExpiresWhileItsDiskHangs(t *testing.T) {
+	t.Parallel()
+	deadline := SinceBoot() + 200*time.Millisecond
+	hang := func() sighting {
+		<-t.Context().Done()
+		return sighting{}
+	}
+	if !awaitExpiry(deadline, hang) || SinceBoot() < deadline {
+		t.Error("the guard has ended before its deadline")
+	}
+}

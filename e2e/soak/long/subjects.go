@@ -62,6 +62,7 @@ var subjects = []subject{
 		"e2e/volumes/volume_verify core/node/volumes/replica e2e/volumes/volume_copies e2e/volumes/volume_move* e2e/volumes",
 	},
 	{"core/node/volumes/fence/", "e2e/volumes/volume_failover e2e/volumes"},
+	{"core/node/volumes/disks/", "e2e/volumes/half_broken_disk e2e/volumes"},
 	{
 		"core/feature/backup/ core/node/volumes/backups/ core/platform/restic/ core/platform/backupindex/ " +
 			"core/platform/bucket/ core/platform/snapshotfile/ core/decide/retention/ cmd/instar/internal/backup/ core/backup",
