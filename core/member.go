@@ -172,6 +172,9 @@ type NodeStatus struct {
 	Planned bool `json:"planned,omitempty"`
 	// Flapping: its heartbeats stop again and again, so it is not ready before they are steady. Since level 15.
 	Flapping bool `json:"flapping,omitempty"`
+	// Vanished: the node is unreachable, and its kernel does not answer either. Instances without data are replaced
+	// before it is down. Since level 15.
+	Vanished bool `json:"vanished,omitempty"`
 }
 
 // Text returns the state with its time: "unreachable since 14:03:07 UTC".

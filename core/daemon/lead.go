@@ -43,6 +43,7 @@ func (d *Daemon) startLeader(context.Context) error {
 		Engine: d.engine, Liveness: d.beats.tracker, Analyses: d.analyses(), Problems: d.problems, Features: d.features,
 	}
 	if m := d.cfg.Membership; m != nil {
+		config.Kernels = d.mesh.IsSilent
 		config.Members = &members.Config{
 			Node: d.cfg.Node, Cluster: d.member.cluster, State: d.state, Raft: raftMembers{d.store}, Level: m.Level,
 			Every: m.Every, Stable: m.Stable, Now: d.wall.Now, Steady: d.clock.Now, Logger: d.log,

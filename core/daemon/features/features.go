@@ -52,7 +52,8 @@ func (s *Set) list() []feature {
 type Leader struct {
 	Engine   *deploy.Engine
 	Liveness nodes.Liveness
-	Members  *members.Config // nil: a single node without a cluster
+	Kernels  nodes.KernelTest // nil: a single node without a cluster
+	Members  *members.Config  // nil: a single node without a cluster
 	Analyses analyses.Config
 	Problems *problems.Finder
 	Features Set
@@ -61,7 +62,7 @@ type Leader struct {
 // Loops returns all loops of the leader. core/state/DESIGN.md has a table of them.
 func Loops(l Leader) []loop.Loop {
 	all := append(services.Loops(planning.MaxBytes),
-		environments.Loop(l.Engine), analyses.Loop(l.Analyses), tasks.Loop(), nodes.Loop(l.Liveness))
+		environments.Loop(l.Engine), analyses.Loop(l.Analyses), tasks.Loop(), nodes.Loop(l.Liveness, l.Kernels))
 	for _, f := range l.Features.list() {
 		all = append(all, f.Loops()...)
 	}

@@ -29,6 +29,7 @@ type beats struct {
 	last   map[string]heartbeat.Beat
 	never  map[string]bool // not heard since the election
 	asleep bool
+	off    string // the node whose machine answers nothing
 }
 
 func newBeats() *beats {
@@ -116,7 +117,7 @@ func (c *cluster) lead() {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var group sync.WaitGroup
 	group.Go(func() { looptest.Run(ctx, c.t, c.state, services.Loops(planning.MaxBytes)...) })
-	group.Go(func() { looptest.Run(ctx, c.t, c.state, nodes.Loop(c.beats)) })
+	group.Go(func() { looptest.Run(ctx, c.t, c.state, nodes.Loop(c.beats, c.beats.isOff)) })
 	c.stop = func() { cancel(); group.Wait() }
 	synctest.Wait()
 }

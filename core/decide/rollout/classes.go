@@ -72,6 +72,9 @@ func (p *planner) classOf(inst *Instance) class {
 	late := p.afterAdoption(inst, inst.Begun().Add(allowed), allowed)
 	_, listed := p.listed[inst.ID]
 	node := p.v.node(&inst.Instance)
+	if node.Vanished && node.State == NodeUnreachable && p.isReplaceableEarly(inst) {
+		node.State = NodeDown
+	}
 	served := inst.Status.Verified || inst.Left != 0 || listed ||
 		p.v.spec(inst.Revision).Single && node.State != NodeReady // it may serve, and nothing may replace it
 	switch {
@@ -108,6 +111,13 @@ func (p *planner) classOf(inst *Instance) class {
 	}
 	p.wakeAt(late)
 	return classStarting
+}
+
+// isReplaceableEarly reports whether a second instance is harmless, and can do the work on another node.
+func (p *planner) isReplaceableEarly(inst *Instance) bool {
+	spec := p.v.spec(inst.Revision)
+	isBound := len(spec.Volumes) > 0 || spec.EveryNode
+	return !isBound && !spec.Single && p.v.Ensemble == nil
 }
 
 // mayStayUnhealthy reports whether failed checks are no reason to replace an instance.

@@ -189,3 +189,22 @@ func TestSwitchWithUnreachableTrafficNode(t *testing.T) {
 		t.Fatalf("%s waits for a node that is down: %s", blue.ID, w.last.Waiting)
 	}
 }
+
+// A machine that has vanished loses its instances before it is down, unless a second one could do harm.
+func TestInstancesOfVanishedNode(t *testing.T) {
+	withVolume := deployed(t, specOf("web"))
+	withVolume.specs[1].Volumes = []core.VolumeSpec{{Name: "data", Source: "/srv/data", ReadOnly: true}}
+	for name, test := range map[string]struct {
+		*world
+		isReplaced bool
+	}{
+		"no data": {deployed(t, specOf("web")), true}, "a volume": {withVolume, false}, "once": {singleWorld(t), false},
+	} {
+		w, before := test.world, test.created
+		w.nodes[w.instances[w.live(1)[0]].Node] = rollout.Node{State: rollout.NodeUnreachable, Vanished: true}
+		w.settle(time.Minute)
+		if (w.created > before) != test.isReplaced {
+			t.Errorf("%s: %d instances were added", name, w.created-before)
+		}
+	}
+}

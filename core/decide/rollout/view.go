@@ -101,6 +101,7 @@ type Node struct {
 	// DrainReason says why the node's instances must move to other nodes: "node n2 is drained"; empty: they stay.
 	DrainReason string
 	Stops       bool // its machine shuts down, or has shut down
+	Vanished    bool // it is unreachable, and its machine does not answer either
 	Off         bool // its machine has shut down in order, so its data planes send no requests
 }
 

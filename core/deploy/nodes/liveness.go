@@ -76,11 +76,15 @@ func (w *watcher) changedStatuses(r state.Reader) []core.NodeStatus {
 		isFlapping := w.isFlapping(name, &old, &sight, limits.storm)
 		next, reason := limits.nextState(old, state.NodeStatuses.Seq(r, name), &sight, now)
 		mayStore := state.HasLevel(r, core.LevelOutcomes)
+		isGone := w.hasVanished(name, &sight, limits) && mayStore && old.State == core.NodeUnreachable
 		switch {
 		case isFlapping:
 			next, reason = limits.flappingState(&old, mayStore, now), flappingReason
-		case old.Flapping && next == "":
+		case next != "":
+		case old.Flapping:
 			next, reason = old.State, "it does not flap any more, but is not ready"
+		case isGone && !old.Vanished:
+			next, reason = old.State, "its machine does not answer either"
 		}
 		if next == "" {
 			continue
@@ -90,6 +94,7 @@ func (w *watcher) changedStatuses(r state.Reader) []core.NodeStatus {
 		status.Flapping = isFlapping && mayStore
 		if next == old.State {
 			status.Since = old.Since
+			status.Vanished = isGone || old.Vanished
 		}
 		if node, _ := state.Nodes.Get(r, name); next != core.NodeReady && node.Shutdown != nil &&
 			!node.Shutdown.Ended.IsZero() {

@@ -26,7 +26,8 @@ type Liveness interface {
 }
 
 // Loop returns the loop that writes node_status when a node's liveness changes, and leases when their holders do.
-func Loop(liveness Liveness) loop.Loop {
+// testKernel may be nil.
+func Loop(liveness Liveness, testKernel KernelTest) loop.Loop {
 	return loop.Loop{
 		Name:           "nodes",
 		Watches:        []core.Kind{core.KindInstance, core.KindRecovery},
@@ -36,6 +37,7 @@ func Loop(liveness Liveness) loop.Loop {
 		Retry:          retry.Backoff{First: lookEvery, Most: lookEvery},
 		Start: func(term *loop.Term) loop.Reconciler {
 			w := &watcher{Term: term, liveness: liveness, gaps: map[string]*gapHistory{}}
+			w.kernels = kernels{test: testKernel, results: map[string]kernelResult{}}
 			w.leases = newLeaseAssigner(w)
 			return w
 		},
@@ -48,7 +50,8 @@ type watcher struct {
 	liveness  Liveness
 	leases    *leaseAssigner
 	gaps      map[string]*gapHistory // by node
-	listening bool                   // for heartbeats
+	kernels   kernels
+	listening bool // for heartbeats
 }
 
 // Concerns finds instances that were created while the lease of their target moved, or that a restore has brought

@@ -32,6 +32,7 @@ func readNodes(r state.Reader) map[string]rollout.Node {
 		if s.State == core.NodeUnreachable || s.State == core.NodeDown {
 			change(name, func(n *rollout.Node) {
 				n.State, n.StateText, n.Off = rollout.NodeUnreachable, s.Text(), s.Planned
+				n.Vanished = s.Vanished
 				if s.State == core.NodeDown {
 					n.State = rollout.NodeDown
 				}

@@ -5,6 +5,8 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"os"
+	"syscall"
 
 	"github.com/instarhq/instar/core"
 )
@@ -38,6 +40,26 @@ func (m *Mesh) DialAddress(ctx context.Context, address, node, protocol string) 
 		return nil, errUnreachable(node, address, err)
 	}
 	return c, nil
+}
+
+// IsSilent reports whether the machine of a node neither accepts nor refuses a connection before ctx ends. It is false
+// if that is unknown, as for a node behind a detour, or whose name has no IP.
+func (m *Mesh) IsSilent(ctx context.Context, node string) bool {
+	if m.pathTo(node).carrier != "" {
+		return false
+	}
+
+	// With a handshake, a node that does answer logs no warning.
+	isConnected := false
+	conn, err := m.dialPath(ctx, direct, node, RPC, func() { isConnected = true })
+	if err == nil {
+		conn.closeUnused()
+	}
+	if _, isLookup := errors.AsType[*net.DNSError](err); isConnected || isLookup {
+		return false
+	}
+	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) ||
+		errors.Is(err, syscall.EHOSTUNREACH)
 }
 
 // limitDial returns a context that ends after the time for a handshake, and with the mesh.
