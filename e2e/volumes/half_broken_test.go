@@ -211,3 +211,32 @@ func blamesNoFirewall(r *harness.Replicated) {
 	r.AwaitCopies()
 	r.T.Logf("%d writes are lost", len(s.Judge(time.Time{})))
 }
+
+// While a failover runs, the other nodes send no writes to the instance that will lose them.
+func TestFailoverHoldsRequests(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	harness.SideBySide(t, map[string]func(*harness.Replicated){"instard hangs": func(r *harness.Replicated) {
+		s := newTroubled(r)
+		r.At = s.leader
+		harness.FailOn(r.T, r.Nodes[s.home].Pause())
+		r.T.Cleanup(func() { _ = r.Nodes[s.home].Continue() })
+		r.AwaitVolume("the failover has begun", func(v *core.VolumeView) bool { return v.Move.State == core.VolumeFencing })
+
+		// This request waits for the next instance. Without the hold, the old one would answer it, or nothing.
+		harness.FailOn(r.T, retry.Pause(r.Ctx, 10*time.Second))
+		held := time.Now()
+		(&harness.Writers{URL: "http://" + r.Addresses()[s.leader], Dial: r.Dial}).Read(r.T)
+		answered := time.Now()
+		move := r.AwaitMoveFrom(s.home)
+		if answered.Before(move.Ended) {
+			r.T.Errorf("a request was answered at %s, before the switch at %s", answered, move.Ended)
+		}
+
+		for _, w := range s.Judge(move.Failover.Taken) {
+			if w.Sent.After(held) && !strings.HasPrefix(w.Line, r.Addresses()[s.home]) {
+				r.T.Fatalf("another node has sent %+v to the old instance", w)
+			}
+		}
+	}})
+}

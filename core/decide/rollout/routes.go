@@ -200,6 +200,7 @@ func (p *planner) endpoints(revision int, noneServes bool, spec *core.RouteSpec)
 		members = slices.DeleteFunc(slices.Concat(g.of(classUnhealthy), g.of(classUnreachable), g.of(classDown)),
 			p.isDrainedNow)
 	}
+	members = slices.DeleteFunc(members, p.isFencedOff)
 	slices.Sort(members)
 	var out []core.Endpoint
 	for _, i := range members {

@@ -3,6 +3,7 @@ package rollout
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/instarhq/instar/core"
 )
@@ -21,6 +22,28 @@ type Data struct {
 	Moves bool
 	// Filling: it is a copy, and gets the data of its original.
 	Filling bool
+	// FencedNode is the node that a failover leaves since FencedSince, if guards will kill the instances there.
+	FencedNode  string
+	FencedSince time.Time
+}
+
+// fencedTrafficFor is how long an instance keeps its traffic in a failover. A node that has only had a hiccup is back
+// by then. Later writes would be acknowledged, and then lost.
+const fencedTrafficFor = 5 * time.Second
+
+// isFencedOff reports whether an instance gets no requests, because a failover will discard what it writes. This is an
+// exception from I10: requests wait for the next instance, as in a recreate.
+func (p *planner) isFencedOff(i int) bool {
+	if p.v.Data.FencedNode == "" || p.v.Instances[i].Node != p.v.Data.FencedNode {
+		return false
+	}
+
+	from := p.v.Data.FencedSince.Add(fencedTrafficFor)
+	if p.now.Before(from) {
+		p.wakeAt(from)
+		return false
+	}
+	return true
 }
 
 // isPaused reports whether all instances of a revision must be replaced at once, because its shared volumes are copied.

@@ -103,6 +103,11 @@ func readData(r state.Reader, v *rollout.View) (data rollout.Data) {
 	move, _ := state.VolumeMoveOf(r, name)
 	data.Busy, data.Moves = state.VolumesBusy(r, name), move.IsSwitching() && len(move.With) > 0
 	data.Busy = cmp.Or(data.Busy, state.HeldByRestore(r, name))
+
+	// After an orderly stop of instard, as in an upgrade, the instances have two minutes, and usually stay.
+	if move.State == core.VolumeFencing && move.Failover.Fenced && !move.Failover.Away {
+		data.FencedNode, data.FencedSince = move.From, move.Created
+	}
 	data.Filling = state.IsBeingFilled(r, name)
 	return data
 }
