@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
+	"strconv"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -24,15 +26,24 @@ import (
 // silenceLimit is how long the direct port of a node that is down may take to accept a connection.
 const silenceLimit = 4 * time.Second
 
-// resetLostCalls ends the connections to direct ports of dead machines, until ctx ends.
+// callersEvery is how often a node looks for connections from dead machines.
+const callersEvery = 10 * time.Second
+
+// resetLostCalls ends the connections of direct ports to and from dead machines, until ctx ends.
 func (l *Links) resetLostCalls(ctx context.Context) {
 	tick := pulse.NewTicker(lookEvery)
 	defer tick.Stop()
+	var callersChecked time.Time
 	for {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			return
+		}
+
+		if time.Since(callersChecked) >= callersEvery {
+			callersChecked = time.Now()
+			l.resetLostCallers(ctx)
 		}
 
 		// A node is also down if only its instard has stopped. Then its instances go on serving.
@@ -45,6 +56,70 @@ func (l *Links) resetLostCalls(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// resetLostCallers ends the connections that dead machines have to the direct ports of this node. A server keeps such
+// a connection for hours, and with it the locks of its client.
+func (l *Links) resetLostCallers(ctx context.Context) {
+	ports := l.guardedPorts()
+	if len(ports) == 0 {
+		return
+	}
+
+	view := l.cfg.State.View()
+	for name, status := range state.NodeStatuses.All(view) {
+		if status.State != core.NodeDown || name == l.cfg.Node {
+			continue
+		}
+
+		ip, err := OwnIP(view, name)
+		port, hasPort := clusterPort(view, name)
+		if err != nil || !hasPort || !isSilent(ctx, netip.AddrPortFrom(ip, port)) {
+			continue
+		}
+
+		node, _ := state.Nodes.Get(view, name)
+		source, _ := netip.ParseAddr(node.Direct.Source) // without one, no flow matches it
+		if err := resetCallers([]netip.Addr{ip, source}, ports); err != nil {
+			l.cfg.Logger.Debug("connections from a dead node may stay open", "node", name, "error", err)
+		}
+	}
+}
+
+// clusterPort returns the port at which every firewall must let the members reach a node.
+func clusterPort(view *state.View, node string) (uint16, bool) {
+	member, _ := state.Members.Get(view, node)
+	_, text, _ := net.SplitHostPort(member.Address) // an invalid address has no port
+	port, err := strconv.ParseUint(text, 10, 16)
+	return uint16(port), err == nil
+}
+
+func (l *Links) guardedPorts() map[netip.AddrPort]bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	ports := map[netip.AddrPort]bool{}
+	if d := directOf(l.saved); d != nil {
+		for number, g := range d.Guards {
+			ports[netip.AddrPortFrom(g.IP, number)] = true
+		}
+	}
+	return ports
+}
+
+// resetCallers ends the connections from some machines to some direct ports.
+func resetCallers(callers []netip.Addr, ports map[netip.AddrPort]bool) error {
+	var accepted []flow // as the server sees them
+	err := forgetFlows(func(f flow) bool {
+		if f.isUDP || !slices.Contains(callers, f.caller.Addr()) || !ports[netip.AddrPortFrom(f.called, f.calledPort)] {
+			return false
+		}
+		accepted = append(accepted, flow{caller: f.reached, called: f.caller.Addr(), calledPort: f.caller.Port()})
+		return true
+	})
+	if len(accepted) == 0 {
+		return err
+	}
+	return errors.Join(err, abortSockets(accepted), inContainers(func() error { return abortSockets(accepted) }))
 }
 
 func (l *Links) calledAtDownNodes() (addresses []netip.AddrPort) {

@@ -23,7 +23,7 @@ import (
 var embedded embed.FS
 
 // versions has the version of each module. Any change after a release needs a higher one.
-var versions = map[string]int{"postgres": 1}
+var versions = map[string]int{"postgres": 2}
 
 // sumFile has the name and the version of a module in its first line, and then the digests of its files.
 const sumFile = "module.sum"

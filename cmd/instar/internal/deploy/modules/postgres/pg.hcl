@@ -1,8 +1,15 @@
 locals {
   recovers = { for name, entry in local.ensembles : name => contains(keys(entry), "recover") }
 
-  # A standby that does not replay must not fill the disk of the primary.
-  parameters = { max_slot_wal_keep_size = "10GB" }
+  parameters = {
+    # A standby that does not replay must not fill the disk of the primary.
+    max_slot_wal_keep_size = "10GB"
+
+    # A client whose machine has died keeps its locks for 40 seconds instead of two hours.
+    tcp_keepalives_idle     = "20"
+    tcp_keepalives_interval = "5"
+    tcp_keepalives_count    = "4"
+  }
 
   # A standby is ready if it has caught up, and if Patroni has chosen a successor for the primary.
   api   = "${local.curl}:$INSTAR_PORT_API"
