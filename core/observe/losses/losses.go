@@ -176,6 +176,12 @@ func (l *loss) ofVolumes(svc *core.Service) []core.Risk {
 	switch g, has := state.ReplicatedOf(l.View, svc.Name); {
 	case has && g.Node == l.node:
 		return l.ofCopies(svc.Name, &g)
+	case has && l.hasLastCopy(&g):
+		vol, _ := state.Volumes.Get(l.View, g.Volumes[0].ID())
+		return finding(core.SeverityCritical,
+			"bring node "+g.Node+" back, or start the service from this copy: instar volume failover "+g.Service,
+			"service %s would have no data unless node %s returns: this is the last copy of volume %s, and %s",
+			svc.Name, g.Node, vol.ID(), l.describeBackup(&vol))
 	case has && l.endsQuorum && g.IsAuto() && l.survives(g.Node):
 		return finding(core.SeverityCritical, addVoters,
 			`service %s would be stopped on %s: failover = "auto" needs a quorum`, svc.Name, g.Node)
@@ -194,6 +200,25 @@ func (l *loss) ofVolumes(svc *core.Service) []core.Risk {
 		}
 	}
 	return nil
+}
+
+// hasLastCopy reports whether the volumes' own node is away already, and no other copy would be left.
+func (l *loss) hasLastCopy(g *state.Replicated) bool {
+	if l.hasHappened || l.survives(g.Node) {
+		return false
+	}
+
+	hasCopy := false
+	for _, replica := range g.Replicas(l.View) {
+		switch {
+		case replica.State == core.ReplicaEmpty:
+		case l.survives(replica.Node):
+			return false
+		case replica.Node == l.node:
+			hasCopy = true
+		}
+	}
+	return hasCopy
 }
 
 func (l *loss) ofCopies(service string, g *state.Replicated) []core.Risk {

@@ -58,6 +58,23 @@ func TestCheck(t *testing.T) {
 			}
 		}
 	}
+	// The volume of db is on n2, and its copy on n1.
+	copyOnN1 := func(isN2Reachable bool) change {
+		return func(tx *state.Tx, s *core.ClusterStatus) {
+			s.Members = append(s.Members, core.MemberView{Member: core.Member{Name: "n2"}, Reachable: isN2Reachable})
+			state.Services.Put(tx, "db", core.Service{Format: core.Format, Name: "db", Active: 1, Revision: 1})
+			state.Revisions.Put(tx, "db/1", core.Revision{
+				Format: core.Format, Service: "db", Number: 1,
+				Spec: core.Spec{Volumes: []core.VolumeSpec{{Name: "data", Path: "data", Copies: 2}}},
+			})
+			state.Volumes.Put(tx, "db/data", core.Volume{Format: 1, Service: "db", Name: "data", Node: "n2", Number: 1})
+			replica := core.VolumeReplica{
+				Format: core.Format, Service: "db", Node: "n1", Source: "n2", State: core.ReplicaBehind,
+				Volumes: []core.VolumeName{{Service: "db", Name: "data", Number: 1}},
+			}
+			state.VolumeReplicas.Put(tx, replica.ID(), replica)
+		}
+	}
 	address := func(a core.AddressView) change {
 		a.Address.Name, a.Nodes = "a", []string{"n1", "n2"}
 		return func(_ *state.Tx, s *core.ClusterStatus) { s.Addresses = []core.AddressView{a} }
@@ -73,6 +90,9 @@ func TestCheck(t *testing.T) {
 		"n1 warning service warm would be down": survivor("warm", 1, true, true),
 		"n1 warning service cut would be down":  survivor("cut", 2, true, false),
 		"not: would be down":                    survivor("web", 2, true, true),
+
+		"n1 critical service db would have no data unless node n2 returns": copyOnN1(false),
+		"not: last copy": copyOnN1(true),
 
 		"warning no backups are set up":            func(*state.Tx, *core.ClusterStatus) {},
 		"not: warning":                             backup(time.Minute, nil),

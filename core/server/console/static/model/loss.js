@@ -25,6 +25,7 @@ export function lossOf(node, risks, rows) {
     ...risk,
     family: risk.service ?? ownerOf.get(/^no other node carries route (\S+)$/.exec(risk.message)?.[1]),
     lost: /lose up to (\S+) of data/.exec(risk.message)?.[1],
+    isLastCopy: risk.message.includes('the last copy of volume'),
   }));
   const { pauses = [], others = [] } = Object.groupBy(findings, ({ family, message }) =>
     (family && !GOES_ON.test(message) ? 'pauses' : 'others'));

@@ -107,7 +107,10 @@ function ofNode(node, rows, losses) {
   // Without a number from the check, a volume here has no copy that could take over. The engine of an ensemble copies
   // its own data, so instar cannot know what that loses.
   const isConcerned = ({ family }) => [...pauses, ...others].some((one) => one.family === family);
-  const writes = rows.filter((row) => row.places.get(node.name)?.volumes.length && isConcerned(row)).map(({ name, family }) => {
+  const hasLastCopy = ({ family }) => pauses.some((pause) => pause.family === family && pause.isLastCopy);
+  const hasData = (row) => row.places.get(node.name)?.volumes.length || hasLastCopy(row);
+  const writes = rows.filter((row) => hasData(row) && isConcerned(row)).map(({ name, family }) => {
+    if (hasLastCopy({ family })) return [h('b', name), ': all that no backup has, unless the node of its volume returns'];
     const lost = pauses.find((pause) => pause.family === family && pause.lost)?.lost;
     if (lost) return [h('b', name), `: up to ${period(lost)}`];
     return [h('b', name), name === family ? ': all that no copy or backup has' : `: what no other member of ${family} has`];
