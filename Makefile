@@ -130,6 +130,7 @@ chaos: programs ## three hosts under faults at random: DURATION=10m, SEED=N repe
 	@.ci/setup
 	@mkdir -p build/chaos && $(STATIC) -o build/chaos/ ./examples/shop ./e2e/apps/announce
 	$(RUN) ./e2e/chaos/run -bin build/bin -shop build/chaos -duration $(DURATION) -seed $(SEED)
+	HALF_BROKEN_FOR=$(DURATION) HALF_BROKEN_SEED=$(SEED) CGO_ENABLED=0 $(SCRATCH) $(GO) test -trimpath -count 1 -timeout 0 -v ./e2e/cluster -run TestHalfBrokenAtRandom
 
 simulate: $(if $(AGAINST),,programs) ## a random operator: DURATION=10m, SEED=N repeats the commands, REPLAY=FILE plays one history, AGAINST=COMMIT uses its programs; needs root
 	@.ci/setup

@@ -82,6 +82,22 @@ var faults = []fault{
 		},
 	},
 	{
+		name: "one host does not hear another", weight: 2, noticed: true,
+		begin: func(ctx context.Context, r *run, at int, _ *rand.Rand) error {
+			return r.lab.Cut(ctx, at+1, r.other(at, 1)+1)
+		},
+	},
+	{
+		name: "the leader's large packets are dropped", weight: 2, noticed: true,
+		begin: func(ctx context.Context, r *run, at int, _ *rand.Rand) error {
+			return r.lab.DropLarge(ctx, r.leader(ctx, at)+1, 1000)
+		},
+	},
+	{
+		name: "a host loses a third of its packets", weight: 2, noticed: true,
+		begin: func(ctx context.Context, r *run, at int, _ *rand.Rand) error { return r.lab.DropShare(ctx, at+1, 30) },
+	},
+	{
 		name: "a cable flaps", weight: 2, noticed: true,
 		begin: func(ctx context.Context, r *run, at int, random *rand.Rand) error {
 			for range 3 + random.IntN(4) {
