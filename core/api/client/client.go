@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -103,13 +104,14 @@ func (c *Client) send(ctx context.Context, req call) (*http.Response, error) {
 	}
 	pause, unknown := retry.Backoff{First: 100 * time.Millisecond, Most: maxDelay}, false
 	for attempt := 1; ; attempt++ {
+		began := time.Now()
 		resp, err := c.once(ctx, req, payload)
 		if err == nil {
 			return resp, nil
 		}
 		unreachable := errors.Is(err, ErrUnreachable)
 		switch {
-		case req.file != nil || !core.Retryable(err):
+		case req.file != nil || !core.Retryable(err), hasWaitedForSource(err, time.Since(began)):
 			return nil, err
 		case unreachable && unknown && attempt < attemptsUnknown:
 		case unreachable && unknown:
@@ -129,6 +131,14 @@ func (c *Client) send(ctx context.Context, req call) (*http.Response, error) {
 			return nil, err
 		}
 	}
+}
+
+// hasWaitedForSource reports whether the node has already waited long for the source of an artifact. Each further
+// attempt would only make the caller wait as long again.
+func hasWaitedForSource(err error, took time.Duration) bool {
+	const long = 20 * time.Second
+	e, ok := core.AsError(err)
+	return ok && took >= long && strings.HasPrefix(e.Object, core.ArtifactObject(""))
 }
 
 func encode(body any) ([]byte, error) {

@@ -17,6 +17,7 @@ var (
 	// lower case.
 	proxyFailure = regexp.MustCompile(`^(proxyconnect |socks connect |[A-Z][a-z])`)
 	noWayOut     = regexp.MustCompile(`^dial tcp(: lookup |.*network is unreachable)`)
+	noAnswer     = regexp.MustCompile(`^(no answer within|context deadline exceeded|net/http: (TLS handshake )?timeout)`)
 	failedDial   = regexp.MustCompile(`^dial tcp (\S+): `)
 	hasAdvice    = regexp.MustCompile(`outbound (block|\{)|for this command`)
 )
@@ -58,6 +59,8 @@ func Advice(message string) string {
 		return "; if that is your company's CA, " + remedy.trust
 	case Proxy() != "" && proxyFailure.MatchString(cause):
 		return "; the proxy did not pass the request: " + remedy.checkProxy
+	case Proxy() != "" && noAnswer.MatchString(cause):
+		return "; the proxy or the server behind it does not answer: " + remedy.checkProxy
 	case Proxy() == "" && needsWayOut(cause):
 		return "; " + remedy.addProxy
 	}

@@ -139,6 +139,8 @@ func TestAdvice(t *testing.T) {
 		{"", "dial tcp [::1]:443: connect: connection refused", ""},
 		{proxy, "Proxy Authentication Required", "no_proxy"},
 		{proxy, "proxyconnect tcp: dial tcp 10.0.0.1:3128: i/o timeout", "no_proxy"},
+		{proxy, "no answer within 30s", "no_proxy"},
+		{"", "no answer within 30s", ""},
 		{proxy, "EOF", ""},
 	} {
 		t.Setenv("HTTPS_PROXY", c.proxy)

@@ -173,6 +173,10 @@ func (t *target) askRegistry(ctx context.Context, ref reference.Named, auth stri
 		func(ctx context.Context, api *client.Client) error {
 			result, err := api.DistributionInspect(ctx, localName(ref),
 				client.DistributionInspectOptions{EncodedRegistryAuth: auth})
+			if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) { // the engine has just answered other calls
+				return sdk.Unavailable(retryAfter, "%s has not answered the engine within %s; if the engine uses a proxy, "+
+					"check that, too", reference.Domain(ref), registryTimeout)
+			}
 			d = result.Descriptor.Digest
 			return err
 		})

@@ -2,11 +2,13 @@ package evidence
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -84,6 +86,9 @@ func folderPublished(all *audit.Published, folder string, trust audit.Trust) (fo
 }
 
 func fetchPublished(ctx context.Context, all *audit.Published, address string, trust audit.Trust) error {
+	const limit = 2 * time.Minute
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no answer within %s", limit))
+	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -158,10 +159,14 @@ func TerminalWidth() int {
 }
 
 // explainAfter is how long a plan or an apply may take without output.
-const explainAfter = 3 * time.Second
+// The log of a pipeline gets the line only if something probably hangs.
+const (
+	explainAfter      = 3 * time.Second
+	explainInLogAfter = 20 * time.Second
+)
 
-// ExplainDelay tells the user of a terminal that the node reads the artifacts of a set, if stop is not called soon. A
-// directory with tens of thousands of files takes a while.
+// ExplainDelay tells the user that the node reads the artifacts of a set, if stop is not called soon. A directory with
+// tens of thousands of files takes a while, and a server may not answer.
 func (u *UI) ExplainDelay(set *core.Set) (stop func()) {
 	var sources []string
 	for i := range set.Services {
@@ -169,7 +174,12 @@ func (u *UI) ExplainDelay(set *core.Set) (stop func()) {
 			sources = append(sources, source)
 		}
 	}
-	if !u.IsTerminal || len(sources) == 0 {
+	after := explainAfter
+	if !u.IsTerminal {
+		after = explainInLogAfter
+		sources = slices.DeleteFunc(sources, filepath.IsAbs) // a busy machine is slow to read its own files, too
+	}
+	if len(sources) == 0 {
 		return func() {}
 	}
 	text := strings.Join(sources, ", ")
@@ -177,7 +187,7 @@ func (u *UI) ExplainDelay(set *core.Set) (stop func()) {
 		text = "the artifacts"
 	}
 	printed := make(chan struct{})
-	timer := time.AfterFunc(explainAfter, func() {
+	timer := time.AfterFunc(after, func() {
 		u.SayErr("reading %s …\n", table.Clean(text))
 		close(printed)
 	})

@@ -56,7 +56,14 @@ func (d download) stream(ctx context.Context, w io.Writer, progress Progress) er
 	if err != nil {
 		return refuse("%w", err)
 	}
+
+	// The limits of the transport do not cover the wait for the tunnel of a proxy.
+	silence := time.AfterFunc(stall, func() {
+		late := &url.Error{Op: "Get", URL: d.url.Redacted(), Err: fmt.Errorf("no answer within %s", stall)}
+		cancel(sdk.Unavailable(5*time.Second, "%w", late))
+	})
 	resp, err := client.Do(req)
+	silence.Stop()
 	if err != nil {
 		return d.failed(ctx, err)
 	}
