@@ -115,6 +115,8 @@ type TaskRun struct {
 
 	// Terminal: the run is an interactive session. Its input and output are not stored.
 	Terminal bool `json:"terminal,omitempty"`
+	// Pipes: the command of the session gets no terminal, and all bytes pass unchanged. Since level 15.
+	Pipes bool `json:"pipes,omitempty"`
 	// AllVolumes: the session has all volumes of its service, which starts no instance meanwhile. Since level 11.
 	AllVolumes bool `json:"all_volumes,omitempty"`
 	// On is that of its TaskSpec. Service is then the member that was chosen. Since level 13.
@@ -155,6 +157,14 @@ func (r *TaskRun) IsConnection() bool { return r.Exec != nil || r.Forward != nil
 
 // SessionTask is the task name of interactive sessions. It is not valid for a declared task.
 const SessionTask = "@session"
+
+// Session describes a session to open.
+type Session struct {
+	Command []string
+	Volumes bool // see TaskRun.AllVolumes
+	// Pipes asks for TaskRun.Pipes. The run lacks them if a member or the driver is too old for that.
+	Pipes bool
+}
 
 // TerminalInput is input from a user's terminal.
 type TerminalInput struct {

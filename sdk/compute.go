@@ -77,6 +77,8 @@ type InstanceSpec struct {
 	Command []string
 	// Terminal connects the instance to a terminal for Attach, instead of its logs. Only with CapTerminal.
 	Terminal bool
+	// Pipes gives an instance with Terminal three pipes in its place, for ExecRequest.Attach. Only with CapPipes.
+	Pipes bool
 	// Hosts has IPv4 addresses by host name. The instance resolves each name to that address alone, as by its own
 	// /etc/hosts. The addresses work only through the network stack of the node. Only with CapHosts.
 	Hosts map[string]string

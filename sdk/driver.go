@@ -48,6 +48,7 @@ const (
 	CapCommand  Capability = "command"
 	CapSecrets  Capability = "secrets"  // compute: Create supports Secrets and secret Mounts
 	CapTerminal Capability = "terminal" // compute: the driver is an Attacher
+	CapPipes    Capability = "pipes"    // compute: Create supports Pipes, and Exec supports Attach
 	CapVolumes  Capability = "volumes"  // compute: Create supports Volumes
 	CapHosts    Capability = "hosts"    // compute: Create supports Hosts
 	CapFreeze   Capability = "freeze"   // compute: Inspect reports Instance.Cgroup

@@ -19,7 +19,11 @@ type Executor interface {
 // ExecRequest describes the command of Exec.
 type ExecRequest struct {
 	ID       string   // of the instance
-	Command  []string // not empty; without placeholders
+	Command  []string // without placeholders; empty only with Attach
 	User     string   // empty: that of the instance's program
 	Terminal bool
+	// Attach runs no command, but connects to the program of an instance with Pipes, by the rules of Attacher. The status
+	// is then 0, and Inspect has that of the program. If ctx ends, the driver kills the program before it closes its
+	// input, so that a part of the input is not taken for the whole. Only with CapPipes, which does not need CapExec.
+	Attach bool
 }

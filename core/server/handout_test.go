@@ -19,7 +19,8 @@ func TestDataLeavesOnlyWithARecord(t *testing.T) {
 	t.Parallel()
 	var exempt []string
 	for _, ids := range map[string]string{
-		"its start is a record":     "session-output session-input exec-output exec-input hold-forward connect-forward",
+		"its start is a record": "session-output session-input exec-output exec-input hold-forward connect-forward " +
+			"pipes-output pipes-input",
 		"it shows a program's logs": "instance-logs search-logs task-logs",
 		"it shows what lists show":  "watch events",
 		"it takes data in": "find-missing-pieces upload-piece adopt-secret-keys add-document source-webhook " +

@@ -130,7 +130,7 @@ func TestStreamsHaveNoDuration(t *testing.T) {
 	}
 	slices.Sort(streams)
 	const want = "add-document connect-forward debug download-backup-file download-snapshot events exec-output export " +
-		"hold-forward instance-logs repair-store restore search-logs session-output task-logs watch"
+		"hold-forward instance-logs pipes-output repair-store restore search-logs session-output task-logs watch"
 	if got := strings.Join(streams, " "); got != want {
 		t.Errorf("the streams are %s, want %s", got, want)
 	}

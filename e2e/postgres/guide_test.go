@@ -63,6 +63,18 @@ func (s *site) operate() {
 		s.Error("patronictl lists no synchronous standby")
 	}
 	s.query("select similarity('a', 'b')")
+
+	// The table has tabs, control characters and binary data. It is dropped between the export and the import.
+	const digest = "select md5(string_agg(line || encode(data, 'hex'), '' order by id)) from imported"
+	s.query("create table imported as select id, E'a\\tb\\020\\r\\n' || id as line, sha512(int4send(id)) as data " +
+		"from generate_series(1, 20000) id")
+	before := s.query(digest)
+	export, load, _ := strings.Cut(guide(s.T, "Operating", "sh")[1], "\n")
+	s.shell(export + "\ninstar run db -- psql app -c 'drop schema public cascade' -c 'create schema public' " +
+		"-c 'grant all on schema public to app'\n" + load)
+	if after := s.query(digest); after != before {
+		s.Errorf("the table had the digest %s, and has %s after the import", before, after)
+	}
 }
 
 // releaseHAProxy wants that no statement fails. Each takes a second, so some are in flight whenever an instance leaves.

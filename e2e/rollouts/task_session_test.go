@@ -17,14 +17,14 @@ func TestSessionWithAFreshInstance(t *testing.T) {
 	t.Parallel()
 	j := newJobs(t)
 	j.Must(j.apply("1")...)
-	if code, out := j.Instar("run", "jobs", "--", "/bin/sh", "-c", "echo $PAGER $VERSION; exit 7"); code != 7 ||
-		!strings.Contains(out, "cat 1\n") {
+	if code, out := j.Instar("run", "jobs", "--", "/bin/sh", "-c", "echo version $VERSION; exit 7"); code != 7 ||
+		!strings.Contains(out, "version 1\n") {
 		t.Errorf("exit code %d, want 7:\n%s", code, out)
 	}
 
 	api := j.Node.API
 	run, err := api.OpenSession(t.Context(), client.Write{Reason: "a look"}, "jobs", []string{
-		"/bin/sh", "-c", "read -r word; stty size; echo got $word; exit 3",
+		"/bin/sh", "-c", "read -r word; stty size; echo got $word $PAGER; exit 3",
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -37,7 +37,7 @@ func TestSessionWithAFreshInstance(t *testing.T) {
 		t.Fatal(err)
 	}
 	text, err := io.ReadAll(shown)
-	if err != nil || !strings.Contains(string(text), "33 101\r\ngot hush-hush\r\n") {
+	if err != nil || !strings.Contains(string(text), "33 101\r\ngot hush-hush cat\r\n") {
 		t.Errorf("it shows %q, %v", text, err)
 	}
 	j.Await("the session is over", func() bool {

@@ -22,7 +22,7 @@ var unused = map[string]string{
 
 	"it needs a container engine": "describe-images find-hostnames open-exec exec-input",
 	"it needs a shared backend":   "resume-targets give-up-target accept-target",
-	"it needs a terminal":         "session-input",
+	"it needs a terminal":         "session-input pipes-input",
 	"a history is over before a schedule matters": "delete-backup-schedule put-backup-schedule delete-schedule " +
 		"put-schedule pause-task resume-task",
 	"it needs a job that runs long enough": "cancel-backup-job cancel-task-run",

@@ -177,6 +177,7 @@ var (
 		sdk.KindCompute: {
 			sdk.CapTargetRemoval, sdk.CapLogs, sdk.CapUsage, sdk.CapArtifacts, sdk.CapContents, sdk.CapEvidence,
 			sdk.CapObstacles, sdk.CapReadiness, sdk.CapRecipes,
+			sdk.CapPipes,
 			sdk.CapVersions, sdk.CapCheck, sdk.CapCommand, sdk.CapHealthCommand, sdk.CapExpandMounts, sdk.CapTerminal,
 			sdk.CapSecrets, sdk.CapVolumes, sdk.CapEngineVolumes, sdk.CapHosts, sdk.CapFreeze, sdk.CapOrigins,
 			sdk.CapUploads, sdk.CapProcesses, sdk.CapContainers, sdk.CapSandbox, sdk.CapGuests, sdk.CapLayers,

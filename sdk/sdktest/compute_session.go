@@ -12,6 +12,8 @@ import (
 // computeSessions has the checks of the input and the output of terminals and commands.
 var computeSessions = []computeCheck{
 	{"terminal/input", "the program gets the input and the size of its terminal", checkTerminalInput},
+	{"pipes/streams", "the program gets all bytes unchanged, with their end, and stderr stays apart", checkPipes},
+	{"pipes/cancelled", "a program whose caller has gone does not see the end of its input", checkPipesCancelled},
 	{"health/output", "a health command has the environment of the program, and its output is cut", checkHealthOutput},
 	{"exec/streams", "Exec passes all bytes unchanged, ends the input, and keeps stderr apart", checkExecStreams},
 	{"exec/terminal", "a command with a terminal gets its input and its size", checkExecTerminal},

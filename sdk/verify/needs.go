@@ -145,6 +145,7 @@ func scriptNeeds() (list []need) {
 		sdk.CapProcesses:     "volume/owner",
 		sdk.CapUsage:         "usage/units",
 		sdk.CapTerminal:      "terminal/input",
+		sdk.CapPipes:         "pipes/streams pipes/cancelled",
 		sdk.CapHealthCommand: "health/output",
 		sdk.CapExec:          "exec/streams exec/terminal exec/user",
 	} {

@@ -237,7 +237,7 @@ func specToWire(s sdk.InstanceSpec) *driverv1.CreateRequest {
 			return &driverv1.Mount{Path: m.Path, Data: m.Data, Mode: m.Mode, Secret: m.Secret, Expand: m.Expand}
 		}),
 		Grace: durationToWire(s.Grace), Command: s.Command, Terminal: s.Terminal, Secrets: s.Secrets, Hosts: s.Hosts,
-		Project: s.Project, Dns: s.DNS, Checks: each(s.Checks, checkToWire), Overlaps: s.Overlaps,
+		Project: s.Project, Dns: s.DNS, Checks: each(s.Checks, checkToWire), Overlaps: s.Overlaps, Pipes: s.Pipes,
 		Volumes: each(s.Volumes, func(v sdk.Volume) *driverv1.Volume {
 			return &driverv1.Volume{Path: v.Path, Source: v.Source, ReadOnly: v.ReadOnly, Own: v.Own, Managed: v.Managed}
 		}),
@@ -260,7 +260,7 @@ func specFromWire(s *driverv1.CreateRequest) sdk.InstanceSpec {
 		}),
 		Grace: s.GetGrace().AsDuration(), Command: s.GetCommand(), Terminal: s.GetTerminal(), Secrets: s.GetSecrets(),
 		Hosts: s.GetHosts(), Project: s.GetProject(), DNS: s.GetDns(),
-		Checks: each(s.GetChecks(), checkFromWire), Overlaps: s.GetOverlaps(),
+		Checks: each(s.GetChecks(), checkFromWire), Overlaps: s.GetOverlaps(), Pipes: s.GetPipes(),
 		Volumes: each(s.GetVolumes(), func(v *driverv1.Volume) sdk.Volume {
 			return sdk.Volume{
 				Path: v.GetPath(), Source: v.GetSource(), ReadOnly: v.GetReadOnly(), Own: v.GetOwn(), Managed: v.GetManaged(),

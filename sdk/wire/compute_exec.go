@@ -21,7 +21,9 @@ func (c *computeClient) Exec(
 		return 0, fromStatus(ctx, err)
 	}
 
-	err = stream.Send(&driverv1.ExecRequest{Id: req.ID, Command: req.Command, User: req.User, Terminal: req.Terminal})
+	err = stream.Send(&driverv1.ExecRequest{
+		Id: req.ID, Command: req.Command, User: req.User, Terminal: req.Terminal, Attach: req.Attach,
+	})
 	if err != nil && !errors.Is(err, io.EOF) { // after io.EOF, Recv returns the cause
 		return 0, fromStatus(ctx, err)
 	}
@@ -82,6 +84,7 @@ func (s *computeServer) Exec(stream driverv1.ContainerService_ExecServer) error 
 
 	code, err := executor.Exec(ctx, sdk.ExecRequest{
 		ID: first.GetId(), Command: first.GetCommand(), User: first.GetUser(), Terminal: first.GetTerminal(),
+		Attach: first.GetAttach(),
 	}, in, execWriter{stream: stream}, execWriter{stream: stream, stderr: true})
 	if err != nil {
 		return toStatus(ctx, err)

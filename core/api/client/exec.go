@@ -26,9 +26,15 @@ func (c *Client) Exec(
 		return err
 	}
 
+	return c.connectStreams(ctx, "/v1/execs/"+url.PathEscape(service)+"/"+url.PathEscape(run.Run), in, out)
+}
+
+// connectStreams passes on the input and the output of a command, or of a session with pipes.
+func (c *Client) connectStreams(
+	ctx context.Context, path string, in <-chan core.ExecInput, out func(core.ExecOutput) error,
+) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	path := "/v1/execs/" + url.PathEscape(service) + "/" + url.PathEscape(run.Run)
 	resp, err := c.send(ctx, call{method: http.MethodGet, path: path + "/output"})
 	if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 
 	"github.com/instarhq/instar/core"
 )
@@ -28,6 +29,26 @@ func (c *Client) OpenSessionWithVolumes(
 type sessionRequest struct {
 	Command []string `json:"command"`
 	Volumes bool     `json:"volumes,omitempty"`
+	Pipes   bool     `json:"pipes,omitempty"`
+}
+
+// OpenSessionAs is OpenSession with all options. If the run has Pipes, the session starts with SessionPipes.
+func (c *Client) OpenSessionAs(ctx context.Context, w Write, service string, s core.Session) (core.TaskRun, error) {
+	run, err := c.openSession(ctx, w, service, sessionRequest(s))
+
+	// Released versions have no code for an unknown field.
+	if err != nil && strings.Contains(err.Error(), "pipes unexpected property") {
+		s.Pipes = false
+		return c.openSession(ctx, w, service, sessionRequest(s))
+	}
+	return run, err
+}
+
+// SessionPipes connects a session with pipes, as Exec does, until its command has ended. The run has the exit status.
+func (c *Client) SessionPipes(
+	ctx context.Context, run *core.TaskRun, in <-chan core.ExecInput, out func(core.ExecOutput) error,
+) error {
+	return c.connectStreams(ctx, sessionPath(run)+"/pipes", in, out)
 }
 
 func (c *Client) openSession(ctx context.Context, w Write, service string, body sessionRequest) (core.TaskRun, error) {

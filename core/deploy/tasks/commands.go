@@ -141,11 +141,11 @@ func (c *Commands) CancelTask(ctx context.Context, meta core.Meta, service, task
 const maxSession = 24 * time.Hour
 
 // OpenSession creates an instance of the active revision for an interactive session with a command, and returns its
-// run. withVolumes asks for core.TaskRun.AllVolumes.
+// run.
 func (c *Commands) OpenSession(
-	ctx context.Context, meta core.Meta, service string, command []string, withVolumes bool,
+	ctx context.Context, meta core.Meta, service string, session core.Session,
 ) (core.TaskRun, error) {
-	name := planning.RandomText()
+	name, command := planning.RandomText(), session.Command
 	_, err := c.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		svc, ok := state.Services.Get(tx, service)
 		if !ok {
@@ -172,7 +172,9 @@ func (c *Commands) OpenSession(
 			By: meta.Principal, Terminal: true,
 			Command: command, Timeout: core.Duration(maxSession), State: core.TaskWaiting, Created: c.Now().UTC().Round(0),
 		}
-		if withVolumes {
+		run.Pipes = session.Pipes && state.HasLevel(tx, core.LevelOutcomes) &&
+			deploy.DriverCan(tx, rev.Spec.Compute.Driver, sdk.CapPipes)
+		if session.Volumes {
 			if err := reserveVolumes(tx, &svc, &run); err != nil {
 				return err
 			}

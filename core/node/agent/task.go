@@ -21,8 +21,9 @@ func asTask(r state.Reader, id string, spec *sdk.InstanceSpec) error {
 		return err
 	}
 	spec.Command, spec.Terminal = run.Command, run.Terminal
+	spec.Pipes = run.Pipes
 	spec.Checks, spec.Overlaps = nil, false
-	if run.Terminal {
+	if run.Terminal && !run.Pipes {
 		spec.Env = sessionEnv(spec.Env)
 	}
 	for i := range spec.Ports {
@@ -31,8 +32,8 @@ func asTask(r state.Reader, id string, spec *sdk.InstanceSpec) error {
 	return nil
 }
 
-// sessionEnv adds the defaults of a terminal to the variables of a service. A session has a terminal also if a script
-// has opened it. Programs such as psql and git would then start a pager, which waits for a key that never comes.
+// sessionEnv adds the defaults of a terminal to the variables of a service. A session can have a terminal also if a
+// script has opened it. Programs such as psql and git would then start a pager, and wait for a key.
 func sessionEnv(service map[string]string) map[string]string {
 	env := map[string]string{}
 	maps.Copy(env, service)

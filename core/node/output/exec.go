@@ -21,7 +21,7 @@ const recordPatience = 20 * time.Second
 func (s *Source) Exec(
 	ctx context.Context, run *core.TaskRun, in <-chan core.ExecInput, out func(core.ExecOutput) error,
 ) error {
-	inst, err := state.Instances.Find(s.State.View(), run.Exec.Instance)
+	inst, err := state.Instances.Find(s.State.View(), instanceOf(run))
 	if err != nil {
 		return err
 	}
@@ -44,6 +44,14 @@ func (s *Source) Exec(
 		return fmt.Errorf("node %s has ended it: %w", s.Node, context.Cause(ctx))
 	}
 	return err
+}
+
+// instanceOf returns the instance of a command, or of a session that has started.
+func instanceOf(run *core.TaskRun) string {
+	if run.Exec != nil {
+		return run.Exec.Instance
+	}
+	return run.Attempt().Instance
 }
 
 // awaitRun waits until this node has a run in some state.
@@ -78,14 +86,26 @@ func (s *Source) execHere(
 	if !ok {
 		return core.Errorf(core.CodeUnsupported, "the driver %s runs no commands in instances", inst.Driver)
 	}
+	execute := func(req sdk.ExecRequest) (int, error) {
+		return executor.Exec(ctx, req, inputForDriver(ctx, in),
+			execWriter(func(data []byte) error { return out(core.ExecOutput{Stdout: data}) }),
+			execWriter(func(data []byte) error { return out(core.ExecOutput{Stderr: data}) }))
+	}
+
+	// A session has an instance of its own, whose agent records its start and its result.
+	if run.Pipes {
+		if _, err := execute(sdk.ExecRequest{ID: inst.ID, Attach: true}); err != nil {
+			return driverhost.Error(err)
+		}
+		return out(core.ExecOutput{Exit: &core.Exit{}})
+	}
+
 	if err := s.reportExec(ctx, run.ID(), nil); err != nil {
 		return err
 	}
-
-	req := sdk.ExecRequest{ID: inst.ID, Command: run.Exec.Command, User: run.Exec.User, Terminal: run.Exec.Terminal}
-	code, err := executor.Exec(ctx, req, inputForDriver(ctx, in),
-		execWriter(func(data []byte) error { return out(core.ExecOutput{Stdout: data}) }),
-		execWriter(func(data []byte) error { return out(core.ExecOutput{Stderr: data}) }))
+	code, err := execute(sdk.ExecRequest{
+		ID: inst.ID, Command: run.Exec.Command, User: run.Exec.User, Terminal: run.Exec.Terminal,
+	})
 	if err != nil && ctx.Err() != nil {
 		err = errors.New("the client has disconnected")
 	}

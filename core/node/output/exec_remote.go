@@ -15,7 +15,8 @@ import (
 // execPath runs a stored command in an instance of this node. JSON objects go in both directions at the same time.
 const execPath = "/instances/exec"
 
-// serveExec takes the command from the log, not from the request, and only from the node that the log names.
+// serveExec takes the command from the log, not from the request, and only from the node that the log names. A
+// session names none: as with a terminal, its user may be connected to any member.
 func (s *Source) serveExec(w http.ResponseWriter, r *http.Request) {
 	answer := http.NewResponseController(w)
 	if err := answer.EnableFullDuplex(); err != nil {
@@ -26,8 +27,13 @@ func (s *Source) serveExec(w http.ResponseWriter, r *http.Request) {
 
 	lookup, stop := context.WithTimeout(r.Context(), recordPatience)
 	defer stop()
-	run, err := s.awaitRun(lookup, r.URL.Query().Get("run"), func(run *core.TaskRun) bool { return run.Exec != nil })
-	if peer, _ := mesh.PeerOf(r.Context()); err != nil || run.Attempt().Node != peer.Node {
+	run, err := s.awaitRun(lookup, r.URL.Query().Get("run"), func(run *core.TaskRun) bool {
+		isStartedSession := run.Pipes && run.Attempt() != nil
+		return run.Exec != nil || isStartedSession
+	})
+	peer, _ := mesh.PeerOf(r.Context())
+	isFromOther := err == nil && !run.Pipes && run.Attempt().Node != peer.Node
+	if err != nil || isFromOther {
 		http.Error(w, "the log has no such command from this node", http.StatusForbidden)
 		return
 	}
@@ -95,7 +101,7 @@ func (s *Source) execRemote(
 	}
 	resp, err := s.Mesh.Client().Do(req)
 	if err != nil {
-		return core.Errorf(core.CodeUnavailable, "instance %s is on node %s: %w", run.Exec.Instance, node, err)
+		return core.Errorf(core.CodeUnavailable, "instance %s is on node %s: %w", instanceOf(run), node, err)
 	}
 	defer func() { _ = resp.Body.Close() }() // everything that matters was read
 	if resp.StatusCode != http.StatusOK {

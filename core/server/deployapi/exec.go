@@ -29,6 +29,9 @@ type feedExecInput struct {
 	}
 }
 
+// maxInput is the size of the largest request with input.
+const maxInput = 2 << 20
+
 // openExec is a command whose output this node streams.
 type openExec struct {
 	input chan core.ExecInput
@@ -36,7 +39,7 @@ type openExec struct {
 }
 
 func (h *Sessions) execRoutes() []route.Route {
-	const maxCommand, maxInput = 128 << 10, 2 << 20
+	const maxCommand = 128 << 10
 	users := route.Admins.Or(core.PermissionExec)
 	return []route.Route{
 		route.Write(route.Operation{
@@ -76,7 +79,11 @@ func (h *Sessions) execOutput(ctx context.Context, in *SessionInput) (*huma.Stre
 	if err != nil {
 		return nil, err
 	}
+	return h.streamOutput(run), nil
+}
 
+// streamOutput connects a command, or a session with pipes.
+func (h *Sessions) streamOutput(run core.TaskRun) *huma.StreamResponse {
 	return route.Lines(func(ctx context.Context, line func(core.ExecOutput) error) error {
 		open := &openExec{input: make(chan core.ExecInput, 1), ended: make(chan struct{})}
 		if _, taken := h.execs.LoadOrStore(run.ID(), open); taken {
@@ -92,7 +99,7 @@ func (h *Sessions) execOutput(ctx context.Context, in *SessionInput) (*huma.Stre
 			return line(core.ExecOutput{Error: err.Error()})
 		}
 		return nil
-	}), nil
+	})
 }
 
 func (h *Sessions) execInput(ctx context.Context, in *feedExecInput) (*struct{}, error) {
@@ -100,7 +107,11 @@ func (h *Sessions) execInput(ctx context.Context, in *feedExecInput) (*struct{},
 	if err != nil {
 		return nil, err
 	}
+	return h.passInput(ctx, &run, in)
+}
 
+// passInput gives input to the stream of streamOutput.
+func (h *Sessions) passInput(ctx context.Context, run *core.TaskRun, in *feedExecInput) (*struct{}, error) {
 	data, err := base64.StdEncoding.DecodeString(in.Body.Data)
 	if err != nil {
 		return nil, core.Errorf(core.CodeInvalid, "data: %w", err)

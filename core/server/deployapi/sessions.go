@@ -36,6 +36,7 @@ type openSessionInput struct {
 	Body struct {
 		Command []string `json:"command" minItems:"1" maxItems:"1000" doc:"Program and arguments"`
 		Volumes bool     `json:"volumes,omitempty" doc:"Mount all volumes of the stopped service; it starts no instance meanwhile"`
+		Pipes   bool     `json:"pipes,omitempty" doc:"Give the command no terminal. If the run has pipes, use pipes-output and pipes-input"`
 	}
 }
 
@@ -59,13 +60,13 @@ type terminalInput struct {
 // Routes returns the operations.
 func (h *Sessions) Routes() []route.Route {
 	users := route.Admins.Or(core.PermissionSessions)
-	return append(slices.Concat(h.execRoutes(), h.forwardRoutes()),
+	return append(slices.Concat(h.execRoutes(), h.pipeRoutes(), h.forwardRoutes()),
 		route.Write(route.Operation{
 			ID: "open-session", Path: "POST /v1/services/{service}/sessions",
 			Summary: "Create an instance for an interactive session with a command",
 			Roles:   users, Scope: route.PathService, Verb: core.VerbSessionOpen,
 		}, func(ctx context.Context, meta core.Meta, in *openSessionInput) (core.TaskRun, error) {
-			return h.Commands.OpenSession(ctx, meta, in.Service, in.Body.Command, in.Body.Volumes)
+			return h.Commands.OpenSession(ctx, meta, in.Service, core.Session(in.Body))
 		}),
 		route.Stream(route.Operation{
 			ID: "session-output", Path: "GET /v1/sessions/{service}/{run}/output",
@@ -97,6 +98,9 @@ func (h *Sessions) sessionOutput(ctx context.Context, in *sessionOutputInput) (*
 	run, err := h.session(ctx, core.SessionTask, &in.SessionInput)
 	if err != nil {
 		return nil, err
+	}
+	if run.Pipes {
+		return nil, core.Errorf(core.CodeInvalid, "session %s has pipes, and no terminal", in.Run)
 	}
 	instance, err := h.awaitCommand(ctx, run.ID())
 	if err != nil {

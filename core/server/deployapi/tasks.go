@@ -26,9 +26,7 @@ type TaskCommands interface {
 	// OpenForward is OpenExec for a forwarded port.
 	OpenForward(ctx context.Context, meta core.Meta, service, via, port string) (core.TaskRun, error)
 	// OpenSession creates an instance for an interactive session with a command.
-	OpenSession(
-		ctx context.Context, meta core.Meta, service string, command []string, withVolumes bool,
-	) (core.TaskRun, error)
+	OpenSession(ctx context.Context, meta core.Meta, service string, session core.Session) (core.TaskRun, error)
 }
 
 // Tasks has the operations on tasks and their runs.

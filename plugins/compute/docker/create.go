@@ -149,7 +149,7 @@ func (t *target) makeInstance(ctx context.Context, p plan) (found, error) {
 		err = t.relabel(ctx, p) // after prepare, which may write the secrets again
 	}
 	if err == nil && p.spec.Terminal {
-		err = t.connect(ctx, id, p.spec.ID)
+		err = t.connect(ctx, id, p.spec.ID, p.spec.Pipes)
 	}
 	if err == nil {
 		crash("prepared")

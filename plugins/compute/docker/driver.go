@@ -28,6 +28,7 @@ func (d *Driver) Describe(context.Context) (sdk.Description, error) {
 		Name: "docker", Version: version, Kind: sdk.KindCompute, Scope: sdk.ScopeNode, Doc: doc,
 		Capabilities: []sdk.Capability{
 			sdk.CapLogs, sdk.CapUsage, sdk.CapContents, sdk.CapEvidence, sdk.CapVersions, sdk.CapCommand,
+			sdk.CapPipes,
 			sdk.CapHealthCommand, sdk.CapTerminal, sdk.CapSecrets, sdk.CapVolumes, sdk.CapEngineVolumes, sdk.CapCheck,
 			sdk.CapHosts, sdk.CapArtifacts, sdk.CapFreeze, sdk.CapProjects, sdk.CapImages, sdk.CapFindVolumes, sdk.CapExec,
 			sdk.CapUploads, sdk.CapContainers, sdk.CapSandbox, sdk.CapBeforeStop, sdk.CapDirect,

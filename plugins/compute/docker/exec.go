@@ -33,6 +33,10 @@ type execution struct {
 func (t *target) Exec(
 	ctx context.Context, req sdk.ExecRequest, in <-chan sdk.TerminalInput, stdout, stderr io.Writer,
 ) (int, error) {
+	if req.Attach {
+		return 0, t.attachPipes(ctx, req.ID, in, stdout, stderr)
+	}
+
 	e, err := t.startExec(ctx, req)
 	if err != nil {
 		return 0, err
@@ -71,13 +75,9 @@ func (t *target) startExec(ctx context.Context, req sdk.ExecRequest) (*execution
 		t.logger.Warn("cannot record that a command was run in an instance", "instance", req.ID, "error", err)
 	}
 
-	isPodman, err := t.isPodman(ctx)
+	keys, err := t.keysForData(ctx)
 	if err != nil {
 		return nil, err
-	}
-	keys := neverTyped
-	if isPodman {
-		keys = "" // Podman would return them in the status, in a form that the client cannot read
 	}
 
 	e := &execution{container: c.ID}
@@ -95,6 +95,15 @@ func (t *target) startExec(ctx context.Context, req sdk.ExecRequest) (*execution
 			return err
 		})
 	return e, err
+}
+
+// keysForData returns the detach keys for input that may have any bytes.
+func (t *target) keysForData(ctx context.Context) (string, error) {
+	isPodman, err := t.isPodman(ctx)
+	if isPodman {
+		return "", err // Podman would return them in the status, in a form that the client cannot read
+	}
+	return neverTyped, err
 }
 
 // feedExec passes the input on. It ignores errors: a command may end without reading everything.
@@ -127,18 +136,25 @@ func (t *target) followExec(ctx context.Context, e *execution, isTerminal bool, 
 		return err == nil && status.Running
 	})
 
-	var err error
+	if err := t.copyOutput(output, isTerminal, stdout, stderr); err != nil {
+		return 0, err
+	}
+	return t.awaitExit(ctx, e.id)
+}
+
+// copyOutput passes the output of a program on, until its end.
+func (t *target) copyOutput(output io.Reader, isTerminal bool, stdout, stderr io.Writer) (err error) {
 	if isTerminal {
 		_, err = io.Copy(stdout, output)
 	} else {
 		_, err = stdcopy.StdCopy(stdout, stderr, output)
 	}
+
 	// A unix socket is reset after all output if the command has not read all input.
-	isComplete := err == nil || errors.Is(err, unix.ECONNRESET) && t.isLocal()
-	if !isComplete {
-		return 0, err
+	if errors.Is(err, unix.ECONNRESET) && t.isLocal() {
+		return nil
 	}
-	return t.awaitExit(ctx, e.id)
+	return err
 }
 
 func (t *target) execStatus(ctx context.Context, id string, limit time.Duration) (client.ExecInspectResult, error) {

@@ -21,7 +21,7 @@ const resumeAfter = 500 * time.Millisecond
 // Logs implements shell.Target. With Follow it continues after an outage of the engine.
 func (t *target) Logs(ctx context.Context, id string, opts sdk.LogOptions, line func(sdk.LogLine) error) error {
 	c, err := t.find(ctx, id)
-	if err != nil || c.Config.Tty { // a terminal has no logs
+	if err != nil || c.Config.OpenStdin { // a session has no logs
 		return err
 	}
 	r := &logReader{t: t, container: c.ID, opts: opts, line: line}

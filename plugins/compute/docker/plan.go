@@ -160,8 +160,9 @@ func (t *target) containerConfig(p *plan) (*container.Config, error) {
 		Healthcheck: &container.HealthConfig{Test: []string{"NONE"}},
 	}
 	if p.spec.Terminal {
-		config.Tty, config.OpenStdin, config.AttachStdin, config.AttachStdout, config.AttachStderr = true, true,
-			true, true, true
+		config.OpenStdin, config.AttachStdin, config.AttachStdout, config.AttachStderr = true, true, true, true
+		config.Tty = !p.spec.Pipes
+		config.StdinOnce = p.spec.Pipes // otherwise the engine does not pass on the end of the input
 	}
 	var err error
 	config.Cmd, err = expand("command", p.cfg.Command, p.ports, p.spec.ID)

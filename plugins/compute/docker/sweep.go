@@ -31,7 +31,8 @@ func (t *target) sweep(ctx context.Context) error {
 			labels := c.Config.Labels
 			there[labels[labelInstance]] = true
 			t.holdImageOf(ctx, c)
-			if c.Config.Tty && c.State.Running && labels[labelNode] == t.nodeName() && !t.sessions.knows(labels[labelInstance]) {
+			isSession := c.Config.OpenStdin && c.State.Running
+			if isSession && labels[labelNode] == t.nodeName() && !t.sessions.knows(labels[labelInstance]) {
 				t.Calls.Go(func() { t.hangUp(labels[labelInstance]) }) // its terminal was connected to an earlier process
 			}
 			if neverStarted(c) && labels[labelNode] == t.nodeName() {

@@ -72,11 +72,19 @@ func (s *sessions) drop(id string) {
 }
 
 // connect opens the terminal of a container before its start, so that no output is lost.
-func (t *target) connect(ctx context.Context, container, id string) error {
-	err := t.engine.call(ctx, changeTimeout, "take the terminal of instance "+id,
+func (t *target) connect(ctx context.Context, container, id string, isPiped bool) (err error) {
+	keys := detachKeys
+	if isPiped {
+		keys, err = t.keysForData(ctx)
+		if err != nil {
+			return err
+		}
+	}
+
+	err = t.engine.call(ctx, changeTimeout, "take the terminal of instance "+id,
 		func(ctx context.Context, api *client.Client) error {
 			link, err := api.ContainerAttach(ctx, container, client.ContainerAttachOptions{
-				Stream: true, Stdin: true, Stdout: true, Stderr: true, DetachKeys: detachKeys,
+				Stream: true, Stdin: true, Stdout: true, Stderr: true, DetachKeys: keys,
 			})
 			if err == nil {
 				t.sessions.put(id, link)
@@ -94,6 +102,9 @@ func (t *target) connect(ctx context.Context, container, id string) error {
 		case <-t.Calls.Context().Done():
 		}
 		if late := t.sessions.take(id); late != nil {
+			if isPiped {
+				t.killPiped(container)
+			}
 			late.Close()
 			t.hangUp(id)
 		}
@@ -122,6 +133,9 @@ func (t *target) Attach(ctx context.Context, id string, in <-chan sdk.TerminalIn
 	c, err := t.find(ctx, id)
 	if err != nil {
 		return err
+	}
+	if !c.Config.Tty {
+		return sdk.Conflict("instance %s has no terminal", id)
 	}
 	link := t.sessions.take(id)
 	if link == nil {

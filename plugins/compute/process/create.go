@@ -128,14 +128,14 @@ func (t *target) start(ctx context.Context, i *instance, spec sdk.InstanceSpec) 
 		if err != nil {
 			return err
 		}
-		var terminal *os.File
+		var session *launch.Session
 		if i.rec.Plan.Terminal {
-			terminal, err = t.terminalFor(i)
+			session, err = t.sessionFor(i, spec.Pipes)
 			if err != nil {
 				return err
 			}
 		}
-		id, err := launch.Start(i.dir, terminal, openGroup(i.group, spec.Resources.Memory), secret...)
+		id, err := launch.Start(i.dir, session, openGroup(i.group, spec.Resources.Memory), secret...)
 		crash("launched")
 		if err == nil {
 			return t.watchProcess(i, id)

@@ -32,6 +32,7 @@ func (d *Driver) Describe(context.Context) (sdk.Description, error) {
 		Name: "process", Version: version, Kind: sdk.KindCompute, Scope: sdk.ScopeNode, Doc: doc,
 		Capabilities: []sdk.Capability{
 			sdk.CapLogs, sdk.CapUsage, sdk.CapArtifacts, sdk.CapEvidence, sdk.CapCommand, sdk.CapHealthCommand,
+			sdk.CapPipes,
 			sdk.CapExpandMounts, sdk.CapTerminal, sdk.CapSecrets, sdk.CapVolumes, sdk.CapCheck, sdk.CapHosts,
 			sdk.CapFreeze, sdk.CapBeforeStop, sdk.CapDirect,
 			sdk.CapJoinVolumes,

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/instarhq/instar/plugins/compute/process/launch"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -22,25 +23,25 @@ const (
 
 var _ sdk.Attacher = (*target)(nil)
 
-// terminals has the driver's ends of terminals that wait for Attach, by the instance's id. When the driver's process
+// terminals has the driver's ends of terminals and pipes that wait for Attach, by the instance's id. When the driver's process
 // ends, the kernel sends SIGHUP to their programs.
 type terminals struct {
 	mu   sync.Mutex
-	free map[string]*os.File
+	free map[string]*launch.Session
 }
 
 // put adds a terminal.
-func (t *terminals) put(id string, terminal *os.File) {
+func (t *terminals) put(id string, terminal *launch.Session) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.free == nil {
-		t.free = map[string]*os.File{}
+		t.free = map[string]*launch.Session{}
 	}
 	t.free[id] = terminal
 }
 
 // take returns the terminal of an instance to the first caller. It returns nil if there is none, or it was taken.
-func (t *terminals) take(id string) *os.File {
+func (t *terminals) take(id string) *launch.Session {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	terminal := t.free[id]
@@ -83,13 +84,18 @@ func otherSide(master int) (*os.File, error) {
 	return os.NewFile(uintptr(fd), path), nil
 }
 
-// terminalFor opens the terminal of an instance before its start.
-func (t *target) terminalFor(i *instance) (*os.File, error) {
-	master, slave, err := openTerminal(i.rec.Plan.UID, i.rec.Plan.GID)
+// sessionFor opens the terminal or the pipes of an instance before its start, and returns the program's ends.
+func (t *target) sessionFor(i *instance, isPiped bool) (*launch.Session, error) {
+	open := openTerminalSession
+	if isPiped {
+		open = openPipes
+	}
+	own, program, err := open(i.rec.Plan.UID, i.rec.Plan.GID)
 	if err != nil {
 		return nil, err
 	}
-	t.terminals.put(i.rec.ID, master)
+
+	t.terminals.put(i.rec.ID, own)
 	t.waiters.Go(func() {
 		timer := time.NewTimer(attachWithin)
 		defer timer.Stop()
@@ -101,11 +107,21 @@ func (t *target) terminalFor(i *instance) (*os.File, error) {
 			t.hangUp(i, late)
 		}
 	})
-	return slave, nil
+	return program, nil
+}
+
+func openTerminalSession(uid, gid *int) (own, program *launch.Session, err error) {
+	master, slave, err := openTerminal(uid, gid)
+	sessionOf := func(f *os.File) *launch.Session { return &launch.Session{In: f, Out: f, Err: f, IsTerminal: true} }
+	return sessionOf(master), sessionOf(slave), err
 }
 
 // hangUp closes the terminal of an instance, and kills the program if it does not end.
-func (t *target) hangUp(i *instance, terminal *os.File) {
+func (t *target) hangUp(i *instance, terminal *launch.Session) {
+	if !terminal.IsTerminal {
+		t.closePipes(i, terminal)
+		return
+	}
 	if err := terminal.Close(); err != nil {
 		t.logger.Warn("cannot close a terminal", "instance", i.rec.ID, "error", err)
 	}
@@ -139,11 +155,16 @@ func (t *target) Attach(ctx context.Context, id string, in <-chan sdk.TerminalIn
 	if err != nil {
 		return err
 	}
-	terminal := t.terminals.take(id)
-	if terminal == nil {
+	session := t.terminals.take(id)
+	if session == nil {
 		return sdk.Conflict("instance %s has no terminal, or it is already in use", id)
 	}
-	defer t.hangUp(i, terminal)
+	defer t.hangUp(i, session)
+	if !session.IsTerminal {
+		return sdk.Conflict("instance %s has pipes, and no terminal", id)
+	}
+
+	terminal := session.In
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { _ = terminal.SetReadDeadline(time.Now()) }) // ends the loop below

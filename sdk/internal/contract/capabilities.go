@@ -21,6 +21,7 @@ var Capabilities = map[sdk.Capability]string{
 	sdk.CapCommand:       "command/*",
 	sdk.CapSecrets:       "secrets/given secrets/not-kept",
 	sdk.CapTerminal:      "terminal/*",
+	sdk.CapPipes:         "pipes/*",
 	sdk.CapVolumes:       "volume/given volume/writable volume/read-only volume/owner",
 	sdk.CapDirect:        "port/direct",
 	sdk.CapJoinVolumes:   "volume/joined",

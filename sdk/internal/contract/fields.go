@@ -101,6 +101,7 @@ var Proofs = []Proof{
 	{"process", "health/output", "RunHealthCommandRequest.timeout RunHealthCommandResponse.output"},
 	{"compute", "exec/status", "ExecRequest.id ExecResponse.exited,code"},
 	{"docker", "exec/streams", "ExecRequest.command,data,end ExecResponse.data,stderr"},
+	{"process", "pipes/streams", "CreateRequest.pipes ExecRequest.attach"},
 	{"docker", "exec/terminal", "ExecRequest.terminal,rows,columns"},
 	{"docker", "exec/user", "ExecRequest.user"},
 

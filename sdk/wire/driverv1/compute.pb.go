@@ -1353,7 +1353,9 @@ type CreateRequest struct {
 	// The health checks of the service; a task has none. A driver with capability "readiness" may pass them to its backend.
 	Checks []*HealthCheck `protobuf:"bytes,21,rep,name=checks,proto3" json:"checks,omitempty"`
 	// Other instances of the service may serve at the same time, if only during a rollout.
-	Overlaps      bool `protobuf:"varint,22,opt,name=overlaps,proto3" json:"overlaps,omitempty"`
+	Overlaps bool `protobuf:"varint,22,opt,name=overlaps,proto3" json:"overlaps,omitempty"`
+	// Gives an instance with terminal three pipes in its place, for ExecRequest.attach. Only with capability "pipes".
+	Pipes         bool `protobuf:"varint,23,opt,name=pipes,proto3" json:"pipes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1538,6 +1540,13 @@ func (x *CreateRequest) GetChecks() []*HealthCheck {
 func (x *CreateRequest) GetOverlaps() bool {
 	if x != nil {
 		return x.Overlaps
+	}
+	return false
+}
+
+func (x *CreateRequest) GetPipes() bool {
+	if x != nil {
+		return x.Pipes
 	}
 	return false
 }
@@ -3548,7 +3557,11 @@ type ExecRequest struct {
 	// The terminal's new width; 0: unchanged.
 	Columns uint32 `protobuf:"varint,7,opt,name=columns,proto3" json:"columns,omitempty"`
 	// The input is complete. The message has no other field, and is the last one.
-	End           bool `protobuf:"varint,8,opt,name=end,proto3" json:"end,omitempty"`
+	End bool `protobuf:"varint,8,opt,name=end,proto3" json:"end,omitempty"`
+	// In the first message: runs no command, but connects to the program of an instance with pipes, by the rules of
+	// Attach. The code is then 0, and Inspect has that of the program. If the call is cancelled, the driver kills the
+	// program before it closes its input. Only with capability "pipes", which does not need "exec".
+	Attach        bool `protobuf:"varint,9,opt,name=attach,proto3" json:"attach,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3635,6 +3648,13 @@ func (x *ExecRequest) GetColumns() uint32 {
 func (x *ExecRequest) GetEnd() bool {
 	if x != nil {
 		return x.End
+	}
+	return false
+}
+
+func (x *ExecRequest) GetAttach() bool {
+	if x != nil {
+		return x.Attach
 	}
 	return false
 }
@@ -3900,7 +3920,7 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\bartifact\x18\x01 \x01(\v2\x1a.instar.driver.v1.ArtifactR\bartifact\"9\n" +
 	"\rFetchResponse\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\x03R\x04done\x12\x14\n" +
-	"\x05total\x18\x02 \x01(\x03R\x05total\"\xb0\b\n" +
+	"\x05total\x18\x02 \x01(\x03R\x05total\"\xc6\b\n" +
 	"\rCreateRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1e\n" +
@@ -3926,7 +3946,8 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\aproject\x18\x13 \x01(\tR\aproject\x12\x10\n" +
 	"\x03dns\x18\x14 \x01(\tR\x03dns\x125\n" +
 	"\x06checks\x18\x15 \x03(\v2\x1d.instar.driver.v1.HealthCheckR\x06checks\x12\x1a\n" +
-	"\boverlaps\x18\x16 \x01(\bR\boverlaps\x1a6\n" +
+	"\boverlaps\x18\x16 \x01(\bR\boverlaps\x12\x14\n" +
+	"\x05pipes\x18\x17 \x01(\bR\x05pipes\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
@@ -4047,7 +4068,7 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x18\n" +
 	"\aservice\x18\x03 \x01(\tR\aservice\x12\x18\n" +
 	"\arunning\x18\x04 \x01(\bR\arunning\x12\x1a\n" +
-	"\bhostname\x18\x05 \x01(\tR\bhostname\"\xbb\x01\n" +
+	"\bhostname\x18\x05 \x01(\tR\bhostname\"\xd3\x01\n" +
 	"\vExecRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\acommand\x18\x02 \x03(\tR\acommand\x12\x12\n" +
@@ -4056,7 +4077,8 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\x04data\x18\x05 \x01(\fR\x04data\x12\x12\n" +
 	"\x04rows\x18\x06 \x01(\rR\x04rows\x12\x18\n" +
 	"\acolumns\x18\a \x01(\rR\acolumns\x12\x10\n" +
-	"\x03end\x18\b \x01(\bR\x03end\"f\n" +
+	"\x03end\x18\b \x01(\bR\x03end\x12\x16\n" +
+	"\x06attach\x18\t \x01(\bR\x06attach\"f\n" +
 	"\fExecResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x16\n" +
 	"\x06stderr\x18\x02 \x01(\bR\x06stderr\x12\x16\n" +

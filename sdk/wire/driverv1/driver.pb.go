@@ -349,7 +349,8 @@ type DescribeResponse struct {
 	// "obstacles" (FindObstacle), "readiness" (Instance.readiness), "recipes" (artifacts lack the software that runs),
 	// "freeze" (Instance.cgroup), "origins" (Evidence.digest of a signature may be that of the file or
 	// manifest from which the artifact was unpacked), "hosts" (CreateRequest.hosts), "projects" (CreateRequest.project
-	// and dns, Instance.ip), "images" (DescribeImage), "find-volumes" (FindVolume), "exec" (Exec).
+	// and dns, Instance.ip), "images" (DescribeImage), "find-volumes" (FindVolume), "exec" (Exec),
+	// "pipes" (CreateRequest.pipes, ExecRequest.attach).
 	// Also "uploads" (Resolve keeps a copy of a file), "processes" (instances see the files of their node),
 	// "containers" (instances are containers on their node), "sandbox" (drills run the driver; Attribute.in_sandbox).
 	// Traffic: "http" and "tcp" (listeners), "tls" (listeners with TLS), "hold" (Hold, Release), "latencies"

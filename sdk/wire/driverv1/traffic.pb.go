@@ -745,7 +745,7 @@ func (x *EndpointObservation) GetOutcomes() *Outcomes {
 // also while it is open. So a number falls when the outcome of an open request changes.
 type Outcomes struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The answer has begun with 2xx, 304 or 101, or the endpoint has sent a byte on a TCP connection.
+	// The answer has begun with 2xx, 304 or 101, or it is a TCP connection whose client waits for no first byte.
 	Served uint64 `protobuf:"varint,1,opt,name=served,proto3" json:"served,omitempty"`
 	// The status is another 3xx or a 4xx, or the endpoint has ended a TCP connection without a byte.
 	Declined uint64 `protobuf:"varint,2,opt,name=declined,proto3" json:"declined,omitempty"`

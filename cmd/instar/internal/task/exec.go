@@ -84,30 +84,46 @@ func (u commands) connectExec(
 	ctx, cancel := context.WithCancelCause(c.Context)
 	defer cancel(nil)
 	exec := core.Exec{Command: command, Instance: c.String("instance"), User: c.String("user")}
-	in := make(chan core.ExecInput, 32) // a pipe has small parts, which are sent together
 
-	if terminal, ok := u.In.(*os.File); ok && u.CanPrompt {
+	var terminal *os.File
+	if u.CanPrompt {
+		terminal, _ = u.In.(*os.File)
+	}
+	if terminal != nil {
 		before, err := term.MakeRaw(int(terminal.Fd()))
 		if err != nil {
 			return last, fmt.Errorf("prepare the terminal: %w", err)
 		}
 		defer func() { _ = term.Restore(int(terminal.Fd()), before) }()
 		exec.Terminal = true
+	}
+
+	in := u.pipeInput(ctx, cancel)
+	if terminal != nil {
 		go sendSizes(ctx, terminal, in)
 	}
-	go func() {
-		if err := sendBytes(ctx, u.In, in); err != nil {
-			cancel(fmt.Errorf("read the input: %w", err))
-		}
-	}()
-
 	err = api.Exec(ctx, connect.Write(c), service, exec, in, func(out core.ExecOutput) error {
 		last = out
-		_, _ = u.Err.Write(out.Stderr) // an error could not be shown
-		_, err := u.Result.Write(out.Stdout)
-		return err
+		return u.writeOutput(out)
 	})
 	return last, err
+}
+
+// pipeInput begins to read standard input. It calls fail if that breaks, because the command must not see its end then.
+func (u commands) pipeInput(ctx context.Context, fail context.CancelCauseFunc) chan core.ExecInput {
+	in := make(chan core.ExecInput, 32) // a pipe has small parts, which are sent together
+	go func() {
+		if err := sendBytes(ctx, u.In, in); err != nil {
+			fail(fmt.Errorf("read the input: %w", err))
+		}
+	}()
+	return in
+}
+
+func (u commands) writeOutput(out core.ExecOutput) error {
+	_, _ = u.Err.Write(out.Stderr) // an error could not be shown
+	_, err := u.Result.Write(out.Stdout)
+	return err
 }
 
 // sendBytes passes input on unchanged.

@@ -24,12 +24,14 @@ const passwordWarning = "the command seems to have a password (%s); the audit lo
 
 func (u commands) runCommand() *cli.Command {
 	return &cli.Command{
-		Name: "run", Usage: "run a command in a new instance of a service, with a terminal", ArgsUsage: "SERVICE -- COMMAND…",
+		Name: "run", Usage: "run a command in a new instance of a service", ArgsUsage: "SERVICE -- COMMAND…",
 		Description: "The instance has the same artifact, environment and mounts as the serving ones, but gets no " +
 			"traffic. It stops with the session.\n" +
+			"The command gets a terminal if both input and output are one. Otherwise all bytes pass unchanged.\n" +
 			"A volume that only one instance may use is mounted only with -volumes.\n" +
 			"The audit log records the user and the command, not the input. The exit code is that of the command.\n\n" +
-			"Examples:\n  instar run shop -- sh\n  instar service scale db 0 -wait\n  instar run -volumes db -- sh",
+			"Examples:\n  instar run shop -- sh\n  instar run db -- psql app < dump.sql\n" +
+			"  instar service scale db 0 -wait\n  instar run -volumes db -- sh",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "volumes", Usage: "mount all volumes of a stopped service; it starts no instance meanwhile"},
 			ui.ReasonFlag(),
@@ -59,11 +61,9 @@ func (u commands) session(c *cli.Context, api *client.Client) error {
 		return err
 	}
 
-	open := api.OpenSession
-	if c.Bool("volumes") {
-		open = api.OpenSessionWithVolumes
-	}
-	run, err := open(c.Context, connect.Write(c), args[0], args[1:])
+	run, err := api.OpenSessionAs(c.Context, connect.Write(c), args[0], core.Session{
+		Command: args[1:], Volumes: c.Bool("volumes"), Pipes: !u.CanPrompt,
+	})
 	if err != nil {
 		return err
 	}
@@ -79,7 +79,15 @@ func (u commands) session(c *cli.Context, api *client.Client) error {
 		u.SayErr("  to work on the data, stop the service, then: instar run -volumes %s -- COMMAND\n", run.Service)
 	}
 
-	if err := u.attach(c.Context, api, &run); err != nil {
+	connectTo := u.attach
+	switch {
+	case run.Pipes:
+		connectTo = u.attachPipes
+	case !u.CanPrompt:
+		u.SayWarnings([]string{"the command gets a terminal, because a member or the compute driver is too old for pipes. " +
+			"Its input and output may be changed, so do not trust it with a dump"})
+	}
+	if err := connectTo(c.Context, api, &run); err != nil {
 		return err
 	}
 	run, err = u.awaitTask(c.Context, api, &run)
@@ -94,6 +102,13 @@ func (u commands) session(c *cli.Context, api *client.Client) error {
 	default:
 		return ui.Failed("the session has ended: %s", table.Clean(result.Message))
 	}
+}
+
+// attachPipes connects standard input, output and error with a session.
+func (u commands) attachPipes(ctx context.Context, api *client.Client, run *core.TaskRun) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	return api.SessionPipes(ctx, run, u.pipeInput(ctx, cancel), u.writeOutput)
 }
 
 // attach connects the terminal, or standard input and output, with a session.

@@ -210,17 +210,17 @@ func unmark(f *StageError) {
 
 // Start starts the instance whose record is in dir, and returns when its program runs. Otherwise the error is a
 // *StageError or ErrStarted. The process is a child of the caller, who must wait for it. secret has additional
-// environment variables (NAME=VALUE) that are not in the record. terminal is the program's terminal or nil. group is
+// environment variables (NAME=VALUE) that are not in the record. session is nil unless a user is connected. group is
 // the directory of the workload's control group, or nil: then the stage enters the group itself, which takes the kernel
 // up to 30 ms. Start closes both.
-func Start(dir string, terminal, group *os.File, secret ...string) (procfs.Identity, error) {
-	defer func() { _ = errors.Join(terminal.Close(), group.Close()) }() // nil files return an error
+func Start(dir string, session *Session, group *os.File, secret ...string) (procfs.Identity, error) {
+	defer func() { _ = errors.Join(session.Close(), group.Close()) }() // nil files return an error
 	read, write, err := os.Pipe()
 	if err != nil {
 		return procfs.Identity{}, err
 	}
 	defer func() { _ = read.Close() }()
-	pid, err := spawn(dir, terminal, group, write, secret)
+	pid, err := spawn(dir, session, group, write, secret)
 	if err := errors.Join(err, write.Close()); err != nil {
 		return procfs.Identity{}, err
 	}
@@ -259,7 +259,7 @@ func decode(data []byte) error {
 	return f
 }
 
-func spawn(dir string, terminal, group, report *os.File, secret []string) (pid int, err error) {
+func spawn(dir string, session *Session, group, report *os.File, secret []string) (pid int, err error) {
 	d, err := os.Open(dir)
 	if err != nil {
 		return 0, err
@@ -270,9 +270,8 @@ func spawn(dir string, terminal, group, report *os.File, secret []string) (pid i
 		return 0, err
 	}
 	defer func() { _ = null.Close() }()
-	standard := null
-	if terminal != nil {
-		standard = terminal
+	if session == nil {
+		session = &Session{In: null, Out: null, Err: null}
 	}
 	variables, err := keepSecret(secret)
 	if err != nil {
@@ -281,8 +280,8 @@ func spawn(dir string, terminal, group, report *os.File, secret []string) (pid i
 	defer func() { _ = variables.Close() }()
 	attr := &os.ProcAttr{
 		Env:   Environment(),
-		Files: []*os.File{standard, standard, standard, d, report, variables},
-		Sys:   &syscall.SysProcAttr{Setsid: true, Setctty: terminal != nil},
+		Files: []*os.File{session.In, session.Out, session.Err, d, report, variables},
+		Sys:   &syscall.SysProcAttr{Setsid: true, Setctty: session.IsTerminal},
 	}
 	var p *os.Process
 	if group != nil {
