@@ -4,6 +4,8 @@ package main
 
 import (
 	"bufio"
+	"flag"
+	"log"
 	"os"
 	"time"
 )
@@ -12,6 +14,9 @@ import (
 const silence = 20 * time.Second
 
 func main() {
+	again := flag.String("again", "", "a `folder` that gets the failed tests, if a second attempt can decide on all")
+	flag.Parse()
+
 	lines := make(chan string)
 	go func() {
 		defer close(lines)
@@ -30,7 +35,13 @@ func main() {
 		select {
 		case line, more := <-lines:
 			if !more {
-				os.Exit(r.finish())
+				status := r.finish()
+				if *again != "" {
+					if err := r.failures.write(*again); err != nil {
+						log.Fatal(err)
+					}
+				}
+				os.Exit(status)
 			}
 			r.read(line)
 		case <-tick.C:

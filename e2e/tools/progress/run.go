@@ -33,6 +33,7 @@ type run struct {
 	running         map[name]bool     // without subtests and paused tests
 	passed          int
 	failed          []string
+	failures        failures
 	leftOut         map[string][]string // tests by reason
 	inapplicable    int                 // checks of the conformance suites that do not apply to their driver
 }
@@ -116,12 +117,15 @@ func (r *run) skip(n name) {
 func (r *run) fail(n name, seconds float64) {
 	r.failed = append(r.failed, n.String())
 	r.say("FAIL %s (%.0f s)", n, seconds)
+	var output []string
 	for other, lines := range r.output {
 		if other == n || n.test == "" && other.pkg == n.pkg {
 			fmt.Fprint(r.out, strings.Join(lines, ""))
+			output = append(output, lines...)
 			delete(r.output, other)
 		}
 	}
+	r.failures.add(n, output)
 	if n.test == "" {
 		maps.DeleteFunc(r.running, func(other name, _ bool) bool { return other.pkg == n.pkg })
 	}
