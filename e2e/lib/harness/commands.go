@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
@@ -54,12 +55,30 @@ func (c *Cluster) LimitedClient(name string, services ...string) func(args ...st
 // AwaitOutput repeats a command until its output has a text.
 func (c *Cluster) AwaitOutput(text string, args ...string) {
 	c.Helper()
-	waittest.For(c, fmt.Sprintf("%q in instar %v", text, args), func() error {
+	waittest.For(c, fmt.Sprintf("%q in instar %v", text, args), Sparingly(func() error {
 		if _, out := c.Instar(args...); !strings.Contains(out, text) {
 			return fmt.Errorf("it prints %s", out)
 		}
 		return nil
-	})
+	}))
+}
+
+// Sparingly slows down a check that starts a program, so that a waiting test leaves the processors to the others. An
+// attempt waits ten times as long as the one before has taken, but at most a second, and no longer than the test has
+// waited so far. So a short wait hardly gets longer.
+func Sparingly(check func() error) func() error {
+	var first time.Time
+	var took time.Duration
+	return func() error {
+		if first.IsZero() {
+			first = time.Now()
+		}
+		<-time.After(min(10*took, time.Second, time.Since(first)))
+
+		began := time.Now()
+		defer func() { took = time.Since(began) }()
+		return check()
+	}
 }
 
 // ApplyDeclarations applies a text, which must succeed.
