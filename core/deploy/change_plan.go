@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/decide/patch"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/deploy/support"
 	"github.com/instarhq/instar/core/spec"
@@ -143,7 +142,7 @@ func (e *Engine) planService(r state.Reader, declared *core.Declared) (core.Serv
 	if p, kept := PatchedVersion(r, d.Name); kept && p.Source == d.Spec.Artifact.Source {
 		sp.Warnings = append(sp.Warnings, fmt.Sprintf("it was patched and keeps %s instead of %s", p.Source, p.Declared))
 	}
-	sp.Warnings = slices.Concat(sp.Warnings, warnOfDerived(r, &d), patch.Limits(d.Patch, d.Spec.Artifact))
+	sp.Warnings = slices.Concat(sp.Warnings, warnOfDerived(r, &d), planning.WarnOfBlocks(&d, e.now()))
 	diff := slices.Concat(
 		spec.DiffScale(was, d.Scale), spec.DiffPatch(patchSpec(r, d.Name), d.Patch), planning.DiffErrorLimit(r, &d))
 	if len(diff) > 0 {

@@ -66,7 +66,7 @@ func applyService(
 		change, err = rollout.RepeatBake(view, sp.Count, start.Reason, w.Now)
 	case sp.Action == core.ActionScale:
 		change, err = rollout.Scale(view, sp.Count)
-		if r := change.Ended; r != nil && r.LeadsTo() == sp.To && r.To == sp.To {
+		if r := change.Ended; r != nil && r.LeadsTo() == sp.To && r.To == sp.To && r.SwitchedAt.IsZero() {
 			change.Ended = nil // the count is declared for the new revision, not for the one that serves
 		}
 	default:

@@ -173,8 +173,12 @@ func TestWhatHoldsADecision(t *testing.T) {
 			in.Scaling.Spec.Out.Most = []core.Bound{"100%"}
 		}, 1, "", ""},
 		{
-			"without targets the count stays", input(hpaSpec(), now, 6, steadily(900)...),
-			func(in *Input) { in.Samples = nil }, 6, "", "",
+			"without targets the count goes to min", input(hpaSpec(), now, 6, steadily(900)...),
+			func(in *Input) {
+				for i := range in.Samples {
+					in.Samples[i].Readings = nil
+				}
+			}, 1, core.BoundMin, "",
 		},
 	} {
 		c.edit(c.in)

@@ -107,7 +107,11 @@ type demand struct {
 
 // demandOf returns the greatest count of all targets and applying steps. If no reading is known, the count stays.
 func demandOf(spec *core.ScaleSpec, readings []Reading, count int) demand {
-	w := demand{count: -1, known: len(readings) == 0, complete: true}
+	if len(readings) == 0 { // only schedules: no load asks for an instance, and min decides
+		return demand{known: true, complete: true}
+	}
+
+	w := demand{count: -1, complete: true}
 	for i := range readings {
 		r := &readings[i]
 		if !r.complete() && w.complete {

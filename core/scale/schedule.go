@@ -3,6 +3,7 @@ package scale
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -204,6 +205,32 @@ func BoundsAt(spec *core.ScaleSpec, at time.Time) Bounds {
 		}
 	}
 	return b
+}
+
+// Contradictions warns of each schedule whose max is below the min of another one at some time of the next week.
+func Contradictions(spec *core.ScaleSpec, now time.Time) (warnings []string) {
+	if spec == nil {
+		return nil
+	}
+
+	for at := now; !at.IsZero() && at.Before(now.AddDate(0, 0, 7)); {
+		b := BoundsAt(spec, at)
+		for i := range spec.Schedules {
+			s := &spec.Schedules[i]
+			p, err := parseSchedule(s)
+			if err != nil || s.Max == nil || *s.Max >= b.Min {
+				continue
+			}
+			warning := fmt.Sprintf("the schedules %q (min = %d) and %q (max = %d) overlap, and then min wins",
+				b.MinBy, b.Min, s.Name, *s.Max)
+			if is, _ := p.active(at); is && !slices.Contains(warnings, warning) {
+				warnings = append(warnings, warning)
+			}
+		}
+		at = b.Until
+	}
+	slices.Sort(warnings)
+	return warnings
 }
 
 // Schedules evaluates the schedules of a service for the planner of rollouts.

@@ -1,6 +1,8 @@
 package scale
 
 import (
+	"fmt"
+	"strconv"
 	"testing"
 	"time"
 
@@ -180,5 +182,57 @@ func TestSchedulesThatCannotBeRead(t *testing.T) {
 	s.To = s.From
 	if core.CodeOf(CheckSchedule(s)) != core.CodeInvalid {
 		t.Error("a schedule of no length is taken")
+	}
+}
+
+func TestContradictions(t *testing.T) {
+	t.Parallel()
+	office := core.ScaleSchedule{Name: "office", From: "Mon-Fri 08:00", To: "Mon-Fri 18:00", Min: ptr(3)}
+	for _, c := range []struct {
+		from, to, zone string
+		max, want      int
+	}{
+		{"Fri 17:59", "Sat 06:00", "UTC", 2, 1},
+		{"12:00", "13:00", "UTC", 2, 1}, // five times a week
+		{"12:00", "13:00", "UTC", 3, 0},
+		{"18:00", "08:00", "UTC", 0, 0},
+		{"18:00", "08:00", "Europe/Berlin", 0, 1},
+	} {
+		quiet := core.ScaleSchedule{Name: "quiet", From: c.from, To: c.to, Zone: c.zone, Max: &c.max}
+		spec := core.ScaleSpec{Min: 2, Max: 9, Schedules: []core.ScaleSchedule{office, quiet}}
+		if got := Contradictions(&spec, at(t, "UTC", "2026-06-06 12:00:00")); len(got) != c.want {
+			t.Errorf("%+v: %q", c, got)
+		}
+	}
+}
+
+// The count goes through two days of random schedules, and is compared with their bounds at each quarter of an hour.
+func TestCountWithOnlySchedulesIsTheirMin(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(20) {
+		c := newChance(seed)
+		spec := hpaSpec()
+		spec.Min, spec.Max, spec.In.Window, spec.Out.Most = c.IntN(3), 9, 0, nil
+		for i := range 1 + c.IntN(3) {
+			from := c.IntN(24)
+			s := core.ScaleSchedule{
+				Name: strconv.Itoa(i), From: fmt.Sprintf("%02d:00", from), To: fmt.Sprintf("%02d:30", (from+c.IntN(12))%24),
+			}
+			if limit := ptr(c.IntN(8)); c.IntN(3) > 0 {
+				s.Min = limit
+			} else {
+				s.Max = limit
+			}
+			spec.Schedules = append(spec.Schedules, s)
+		}
+
+		in := Input{Scaling: core.Scaling{Spec: spec}, At: at(t, "UTC", "2026-06-01 00:00:00"), Count: c.IntN(9)}
+		for range 2 * 24 * 4 {
+			d := Decide(&in)
+			if want := BoundsAt(&spec, in.At).Min; d.To != want {
+				t.Fatalf("seed %d at %s: want %d, got %s", seed, in.At, want, d.Text)
+			}
+			in.Count, in.At = d.To, in.At.Add(15*time.Minute)
+		}
 	}
 }

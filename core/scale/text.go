@@ -33,7 +33,7 @@ func describe(d *core.ScaleDecision) string {
 		}
 		fmt.Fprintf(&out, ", which needs %d", d.Wanted)
 	case len(d.Readings) == 0:
-		fmt.Fprintf(&out, "%d wanted", d.Wanted)
+		out.WriteString("no target or step asks for any")
 	default:
 		out.WriteString("the load is not known")
 	}

@@ -30,15 +30,16 @@ func keepWarm(v *View, s *core.Service, r *core.Rollout, now time.Time) {
 	s.KeepUntil = now.Add(v.spec(r.To).Rollout.KeepPrevious.Std())
 }
 
-// expireWarm ends the warm revision at its time, or earlier if it blocks a port that the next one needs. The step
-// retiring does that itself.
+// expireWarm ends the warm revision at its time, or earlier if it blocks a port that the next one needs or the service
+// is stopped. The step retiring does that itself.
 func (p *planner) expireWarm() {
 	r := p.currentRollout()
 	if p.service.Previous == 0 || r != nil && r.Phase == core.RolloutRetiring {
 		return
 	}
 	isLastGood := r != nil && r.LastGood == p.service.Previous // no other revision has proved good yet
-	isKept := isLastGood || p.now.Before(p.service.KeepUntil)
+	isStopped := r == nil && p.service.Count == 0
+	isKept := isLastGood || p.now.Before(p.service.KeepUntil) && !isStopped
 	if until := p.service.KeepUntil; isKept && !p.isPortBlocked(r) {
 		p.wakeAt(until)
 		return

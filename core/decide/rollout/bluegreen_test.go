@@ -430,3 +430,31 @@ func TestBlockedRevisionGetsNoInstanceInTheBake(t *testing.T) {
 		}
 	}
 }
+
+func TestNoRevisionStaysWarmAtCountZero(t *testing.T) {
+	for name, stop := range map[string]func() *world{
+		"scaled while the old revision retires": func() *world {
+			w := releaseUntil(t, specOf("web"), core.RolloutRetiring)
+			must(t, w.scale(0))
+			return w
+		},
+		"released with the count": func() *world {
+			w := deployed(t, specOf("web"))
+			w.specs[2] = specOf("web")
+			must(t, w.apply(2, 0))
+			return w
+		},
+		"scaled while the last good revision is warm": func() *world {
+			w := overtaken(t, core.Answers{Requests: 2, Errors: 2})
+			until(t, w, core.RolloutSucceeded)
+			must(t, w.scale(0))
+			return w
+		},
+	} {
+		w := stop()
+		w.settle(5 * time.Minute) // of an hour for which it would stay warm
+		if len(w.instances) > 0 {
+			t.Errorf("%s: %d instances are left", name, len(w.instances))
+		}
+	}
+}

@@ -76,7 +76,7 @@ func (p *planner) enterNext(r *core.Rollout, note string) bool {
 			p.service.KeepUntil = p.now.Add(r.Steps[i].Pause.Std())
 			return p.enter(r, core.RolloutSucceeded, note)
 		}
-		if !canStayWarm(p.v.spec(r.From)) {
+		if !canStayWarm(p.v.spec(r.From)) || p.service.Count == 0 {
 			return p.enter(r, core.RolloutSucceeded, note)
 		}
 		p.service.Previous, p.service.KeepUntil = r.From, p.now.Add(r.Steps[i].Pause.Std())
