@@ -31,7 +31,7 @@ func clusterCommand() *cli.Command {
 			},
 			Action: recoverCluster,
 		}, {
-			Name: "renew", Usage: "replace the expired certificate of a voter",
+			Name: "renew", Usage: "replace the expired or damaged certificate of a voter",
 			UsageText: "instard cluster renew -config /etc/instar/instard.hcl",
 			Description: "Members renew their certificates automatically, but only while these are valid. After a " +
 				"cluster was off for months, run\n" +

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/aside"
 	"github.com/instarhq/instar/core/platform/identity/ca"
 	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/core/state"
@@ -27,10 +28,18 @@ func (c *Cluster) loadAuthority() error {
 		return nil
 	}
 	if err != nil {
-		return err
+		return core.Errorf(core.CodeCorrupt, "%w", err).
+			WithHint("run `%s`, and start instard. It gets the key from another voter. The only voter of a cluster makes a "+
+				"new CA instead, and users must log in again", aside.Move(c.caPath(), "damaged"))
 	}
 	c.authority = authority
 	return nil
+}
+
+// HasAuthority reports whether a data directory has the key of the CA.
+func HasAuthority(dataDir string) bool {
+	_, err := ca.Load(filepath.Join(IdentityDir(dataDir), caFile))
+	return err == nil
 }
 
 // signer returns the CA; an error if this node does not have the key.
@@ -157,7 +166,7 @@ func (c *Cluster) IsVoter(node string) bool {
 	return err == nil && slices.Contains(servers, Server{Node: node, Voter: true})
 }
 
-// FetchAuthority gets the CA's key from another voter if this node, the leader, does not have it. The only voter of a
+// FetchAuthority gets the CA's key from another voter if this voter does not have it. The only voter of a
 // cluster makes a new CA instead.
 func (c *Cluster) FetchAuthority(ctx context.Context) error {
 	if _, err := c.signer(); err == nil {

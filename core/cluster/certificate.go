@@ -99,19 +99,16 @@ func (c *Cluster) mustReplace(m *core.Member) bool {
 	return leaf.NotAfter.Sub(leaf.NotBefore) <= ca.InterimLifetime+ca.Skew
 }
 
-// SignInterim gives a stopped voter whose certificate is not valid now an interim one, with its own copy of the CA's
+// SignInterim gives a stopped voter whose certificate is lost or invalid an interim one, with its own copy of the CA's
 // key. Without a valid certificate a node cannot reach the leader, which signs all others. It returns when the new
 // certificate expires.
 func SignInterim(dataDir string, record *Record, now time.Time) (time.Time, error) {
 	store, err := credentials.Open(IdentityDir(dataDir))
-	if err != nil {
-		return time.Time{}, err
+	if err != nil { // its files are damaged
+		store = credentials.Empty(IdentityDir(dataDir))
 	}
 	old := store.Leaf()
-	if old == nil {
-		return time.Time{}, core.Errorf(core.CodeNotFound, "node %q has no certificate", record.Node)
-	}
-	if isValidAt(old, now) {
+	if old != nil && isValidAt(old, now) {
 		return time.Time{}, core.Errorf(core.CodeConflict, "the certificate of node %q is valid until %s",
 			record.Node, old.NotAfter.Format(time.DateOnly)).
 			WithHint("start instard; to replace a valid certificate: instar cluster certificate renew %s", record.Node)
@@ -125,9 +122,14 @@ func SignInterim(dataDir string, record *Record, now time.Time) (time.Time, erro
 	if err != nil {
 		return time.Time{}, err
 	}
-	hosts := slices.Clone(old.DNSNames)
-	for _, ip := range old.IPAddresses {
-		hosts = append(hosts, ip.String())
+
+	// Without the former certificate, the node learns the other names and CAs from its cluster.
+	hosts, bundle := []string{record.Peers[record.Node]}, []string{authority.PEM()}
+	if old != nil {
+		hosts, bundle = slices.Clone(old.DNSNames), store.Bundle()
+		for _, ip := range old.IPAddresses {
+			hosts = append(hosts, ip.String())
+		}
 	}
 	csr, err := store.Request(record.Node, hosts)
 	if err != nil {
@@ -137,7 +139,7 @@ func SignInterim(dataDir string, record *Record, now time.Time) (time.Time, erro
 	if err != nil {
 		return time.Time{}, err
 	}
-	return issued.NotAfter, store.Install(issued.PEM, store.Bundle())
+	return issued.NotAfter, store.Install(issued.PEM, bundle)
 }
 
 // selfSign installs a certificate that this node signs for itself. It makes the CA if this node does not have the key.

@@ -47,6 +47,9 @@ func (c *Cluster) Run(ctx context.Context) error {
 			return err
 		}
 		c.reportReturn(ctx)
+		if leader := c.cfg.Raft.Leader(); leader != "" && leader != c.cfg.Node && c.IsVoter(c.cfg.Node) {
+			_ = c.FetchAuthority(ctx) // the status names a voter without the key
+		}
 		wait := followEvery
 		if !reported {
 			reported = c.reportAddress(ctx)
@@ -94,6 +97,18 @@ func (c *Cluster) followStore() error {
 		}
 	}
 	m, isMember := state.Members.Get(view, c.cfg.Node)
+	if isMember && m.State == core.MemberActive && c.phase() == "" { // cluster.json was lost
+		err := c.updateRecord(func(r *Record) {
+			r.Phase = PhaseMember
+			r.Name = c.cfg.Raft.ClusterName()
+			r.ID = c.cfg.Raft.ClusterID()
+			r.Role = m.Role
+			r.Peers = c.cfg.Registry.Addresses()
+		})
+		if err != nil {
+			return err
+		}
+	}
 	if c.mustReplace(&m) || c.lacksFloatingName() {
 		select {
 		case c.renewNow <- struct{}{}:

@@ -78,7 +78,7 @@ func LoadRecord(dataDir string) (*Record, error) {
 	var r Record
 	if err := json.Unmarshal(data, &r); err != nil {
 		return nil, core.Errorf(core.CodeCorrupt, "%s cannot be decoded: %w", path, err).
-			WithHint("restore it, or run instar cluster remove NODE, and let the node join again with %s", aside.NewDataDir)
+			WithHint("run `%s`, and start instard: it writes the file again from its store", aside.Move(path, "damaged"))
 	}
 	if r.Format != core.Format {
 		return nil, core.Errorf(core.CodeUnsupported, "%s has format %d, this instard reads format %d",

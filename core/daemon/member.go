@@ -65,7 +65,7 @@ func (d *Daemon) openMember(ctx context.Context) error {
 		node: d.cfg.Node, log: d.log, record: record, registry: cluster.NewRegistry(record), waiting: "its start",
 		founded: make(chan founding, 1), restored: make(chan core.Receipt, 1),
 	}
-	m.credentials, err = credentials.Open(cluster.IdentityDir(d.cfg.DataDir))
+	m.credentials, err = d.openCredentials(record)
 	if err != nil {
 		return err
 	}

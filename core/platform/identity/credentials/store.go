@@ -51,7 +51,7 @@ type material struct {
 // Open reads a directory. It may be empty or missing: see Installed. If a crash interrupted a renewal, Open completes
 // it when the new certificate is there.
 func Open(dir string) (*Store, error) {
-	s := &Store{dir: dir, Now: time.Now, changed: make(chan struct{})}
+	s := Empty(dir)
 	certPEM, err := os.ReadFile(s.file(certFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, nil
@@ -70,10 +70,13 @@ func Open(dir string) (*Store, error) {
 	s.current, err = assemble(certPEM, key, string(bundle))
 	if err != nil {
 		return nil, core.Errorf(core.CodeCorrupt, "the credentials of the node in %s: %w", dir, err).
-			WithHint("restore the directory, or remove it and join the cluster again")
+			WithHint("restore these files from a copy of the data directory")
 	}
 	return s, nil
 }
+
+// Empty returns a store without a certificate, whatever the directory has. Install replaces those files.
+func Empty(dir string) *Store { return &Store{dir: dir, Now: time.Now, changed: make(chan struct{})} }
 
 func (s *Store) file(name string) string { return filepath.Join(s.dir, name) }
 
