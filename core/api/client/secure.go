@@ -148,12 +148,31 @@ func verifyNode(address string, leaf *x509.Certificate, roots *x509.CertPool) er
 	if _, err := leaf.Verify(x509.VerifyOptions{
 		Roots: roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}); err != nil {
-		return errNotNode(address, err.Error())
+		return explainUnverified(address, leaf, roots, err)
 	}
 	if len(leaf.URIs) != 1 || leaf.URIs[0].Scheme != "instar" || !strings.HasPrefix(leaf.URIs[0].Path, "/node/") {
 		return errNotNode(address, "its certificate is not one of a node")
 	}
 	return nil
+}
+
+// explainUnverified tells a node of the cluster whose certificate is not valid now from a stranger.
+func explainUnverified(address string, leaf *x509.Certificate, roots *x509.CertPool, cause error) error {
+	_, err := leaf.Verify(x509.VerifyOptions{
+		Roots: roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}, CurrentTime: leaf.NotAfter,
+	})
+	switch now := time.Now(); {
+	case err != nil:
+	case now.After(leaf.NotAfter):
+		return core.Errorf(core.CodeDenied, "the certificate of the node at %s has expired on %s", address,
+			leaf.NotAfter.Format(time.DateOnly)).
+			WithHint("the node was off for too long, or your clock is wrong. On that machine, `instar status` says what to " +
+				"do; a voter needs `instard cluster renew`")
+	case now.Before(leaf.NotBefore):
+		return core.Errorf(core.CodeDenied, "the certificate of the node at %s is not valid before %s", address,
+			leaf.NotBefore.Format(time.DateOnly)).WithHint("check the clocks of this machine and of that node")
+	}
+	return errNotNode(address, cause.Error())
 }
 
 func errNotNode(address, why string) error {
@@ -240,9 +259,17 @@ func inspectOne(ctx context.Context, address string) (Authority, error) {
 	for _, cert := range state.PeerCertificates {
 		roots := x509.NewCertPool()
 		roots.AddCert(cert)
-		if cert.IsCA && verifyNode(address, state.PeerCertificates[0], roots) == nil {
+		if !cert.IsCA {
+			continue
+		}
+		leaf := state.PeerCertificates[0]
+		err := verifyNode(address, leaf, roots)
+		if err == nil {
 			text := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Raw}))
 			return Authority{PEM: text, Digest: digestOf(cert)}, nil
+		}
+		if time.Now().After(leaf.NotAfter) && leaf.CheckSignatureFrom(cert) == nil {
+			return Authority{}, err
 		}
 	}
 	return Authority{}, core.Errorf(core.CodeDenied, "%s is not a node of an instar cluster: it shows no CA", address)
