@@ -42,3 +42,21 @@ func TestBackupOfLongPathsAndOnAFullDisk(t *testing.T) {
 	inVolume("mv $f $f.1234567890")
 	b.MustContain(b.Must("backup", "create"), "restic cannot restore")
 }
+
+// I17: the temporary files of a snapshot leave the reserve of their disk alone.
+func TestSnapshotThatDoesNotFitIsRefused(t *testing.T) {
+	soak.Only(t)
+	need.Root(t)
+	t.Parallel()
+	c := harness.NewCluster(t)
+	c.ApplyDiary(harness.Diary{Name: "db", Volume: "data", Word: "one"})
+	harness.ScriptIn(t, c.Node.DataDir(), "head -c 30M /dev/urandom >volumes/db/data/1/large")
+	c.Must("volume", "snapshot", "db")
+
+	disk := filepath.Join(c.Node.DataDir(), "tmp")
+	harness.FailOn(t, os.MkdirAll(disk, 0o700))
+	harness.FailOn(t, unix.Mount("tmp", disk, "tmpfs", 0, "size=80m,mode=700"))
+	t.Cleanup(func() { _ = unix.Unmount(disk, unix.MNT_DETACH) })
+	c.FailsSaying([]string{"snapshot", "save", "-volumes", filepath.Join(c.Dir, "all.instar")}, "it needs 94 MiB", disk)
+	c.Must("snapshot", "save", filepath.Join(c.Dir, "state.instar"))
+}

@@ -47,7 +47,11 @@ func (k *Repository) Save(
 	defer func() { _ = os.Remove(spool.Name()) }()
 	defer func() { _ = spool.Close() }() // the file was read completely
 	// The name describes the content, so the file must be complete first.
-	manifest, err := k.Maker.Write(ctx, spool, parts)
+	out := spare(spool)
+	manifest, err := k.Maker.Write(ctx, out, parts)
+	if err == nil {
+		err = out.check()
+	}
 	if err != nil {
 		return core.SnapshotFile{}, manifest, err
 	}

@@ -138,8 +138,11 @@ func spool(path string, write func(io.Writer) error) (core.Part, error) {
 		return core.Part{}, err
 	}
 	sum := sha256.New()
-	counted := &counter{w: io.MultiWriter(f, sum)}
-	err = write(counted)
+	out := spare(f)
+	err = write(io.MultiWriter(out, sum))
+	if err == nil {
+		err = out.check()
+	}
 	if closing := f.Close(); err == nil {
 		err = closing
 	}
@@ -147,16 +150,5 @@ func spool(path string, write func(io.Writer) error) (core.Part, error) {
 		_ = os.Remove(path) // its directory is removed later
 		return core.Part{}, err
 	}
-	return core.Part{Bytes: counted.n, Digest: core.Digest("sha256:" + hex.EncodeToString(sum.Sum(nil)))}, nil
-}
-
-type counter struct {
-	w io.Writer
-	n int64
-}
-
-func (c *counter) Write(data []byte) (int, error) {
-	n, err := c.w.Write(data)
-	c.n += int64(n)
-	return n, err
+	return core.Part{Bytes: out.bytes, Digest: core.Digest("sha256:" + hex.EncodeToString(sum.Sum(nil)))}, nil
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/volumedir"
 	"github.com/instarhq/instar/sdk/scan"
 )
 
@@ -119,6 +120,14 @@ func copyFile(from, into, name string, sum io.Writer) error {
 	if err := os.MkdirAll(filepath.Dir(to), 0o700); err != nil {
 		return err
 	}
+	info, err := source.Stat()
+	if err != nil {
+		return err
+	}
+	if err := volumedir.CheckRoom(into, volumedir.Usage{Bytes: info.Size()}); err != nil {
+		return fmt.Errorf("the scan of %s finds %w", from, err)
+	}
+
 	copied, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"io"
 	"path/filepath"
 	"slices"
 	"time"
@@ -17,6 +18,25 @@ import (
 
 // ErrSourceFull is in the error of a round if the node of the volumes has no room to capture them.
 var ErrSourceFull = errors.New("the node of the volumes keeps its room for applications")
+
+// budgetedReader is a stream whose bytes are written to a disk. It ends before they take the reserve.
+type budgetedReader struct {
+	io.Reader
+	budget *volumedir.Budget
+	lack   error // why it has ended early
+}
+
+// Read implements io.Reader.
+func (r *budgetedReader) Read(data []byte) (int, error) {
+	n, err := r.Reader.Read(data)
+	if n > 0 && r.lack == nil {
+		r.lack = r.budget.Take(int64(n))
+	}
+	if r.lack != nil {
+		return 0, r.lack
+	}
+	return n, err
+}
 
 // keepRoom deletes what rounds can make again, whenever a file system has only its reserve left (I17). A whole copy
 // stays (I15): its holder reports the full disk, and the leader gives the copy to another node.

@@ -237,8 +237,11 @@ func (h *holder) pullVolume(ctx context.Context, asked *request, whole string, n
 func (h *holder) receive(ctx context.Context, conn net.Conn, slots volumedir.Slots) error {
 	defer func() { _ = conn.Close() }()
 	s := readStream(conn)
-	err := btrfs.Receive(ctx, s.unpacked, string(slots))
+	data := &budgetedReader{Reader: s.unpacked, budget: volumedir.NewBudget(string(slots))}
+	err := btrfs.Receive(ctx, data, string(slots))
 	switch {
+	case data.lack != nil:
+		return data.lack
 	case s.broken() != nil:
 		return fmt.Errorf("the stream from node %s has broken: %w", h.replica.Source, s.broken())
 	case err != nil && ctx.Err() == nil:
