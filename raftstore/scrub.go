@@ -13,6 +13,8 @@ const (
 	scrubEvery = 24 * time.Hour
 	// packRetry is the pause after packing has failed, usually for lack of space.
 	packRetry = 10 * time.Minute
+	// yieldEvery keeps two damaged nodes from passing the leadership back and forth all the time.
+	yieldEvery = time.Minute
 
 	// After each step, the work rests as long as the step took. While more than busyRecords records are committed per
 	// second, it rests busyRest times as long, but at most longestRest.
@@ -30,6 +32,7 @@ type scrubber struct {
 	checked    time.Time // zero: a check is due
 	mayBeLoose bool      // the file may have many free pages
 	packFailed time.Time
+	yielded    time.Time
 }
 
 // PackIf lets the store pack old records while check returns nil, which must mean that all members can read
@@ -51,6 +54,7 @@ func (s *Store) runScrubber() {
 		if s.isScrubDue() {
 			s.scrub()
 		}
+		s.yieldIfUnusable()
 		s.pack()
 
 		select {
@@ -96,6 +100,20 @@ func (s *Store) scrub() {
 	if result.Left.Err() == nil && s.Seq() > 0 {
 		s.config.Logger.Info("the store is checked", "records", s.Seq(), "took", time.Since(began).Round(time.Millisecond))
 	}
+}
+
+// yieldIfUnusable lets another voter lead if this one cannot read its current objects. A leader saves the state for
+// backups, and sends it to new members.
+func (s *Store) yieldIfUnusable() {
+	mustYield := s.config.Forward != nil && s.IsLeader() && !s.machine.Damage().IsUsable()
+	if !mustYield || time.Since(s.scrubber.yielded) < yieldEvery {
+		return
+	}
+	if err := s.TransferLeadership(s.stopping, ""); err != nil {
+		s.config.Logger.Debug("a leader with a damaged store finds no successor", "error", err)
+		return
+	}
+	s.scrubber.yielded = time.Now()
 }
 
 func (s *Store) pack() {

@@ -219,3 +219,30 @@ func TestPackingWaitsForAllMembers(t *testing.T) {
 		t.Fatalf("the export has changed: %v", err)
 	}
 }
+
+// A page of the leader turns to zeros while it runs.
+func TestLeaderWithABrokenPageGivesWay(t *testing.T) {
+	t.Parallel()
+	c := newNodes(t, 3, comparesOften)
+	broken := c.leader()
+	writeHistory(t, broken.Store, 200)
+	c.agree()
+
+	path := filepath.Join(broken.config.Dir, stateFile)
+	data, err := os.ReadFile(path)
+	failOn(t, err)
+	file, err := os.OpenFile(path, os.O_WRONLY, 0)
+	failOn(t, err)
+	for page, size := 0, os.Getpagesize(); page < len(data); page += size {
+		if bytes.Contains(data[page:page+size], []byte("former value")) {
+			_, err := file.WriteAt(make([]byte, size), int64(page))
+			failOn(t, err)
+		}
+	}
+	failOn(t, file.Close())
+
+	if _, err := broken.Record(t.Context(), 2); core.CodeOf(err) != core.CodeCorrupt {
+		t.Errorf("a read of that page: %v", err)
+	}
+	c.write(c.leader(broken.Node()), "a whole node leads")
+}

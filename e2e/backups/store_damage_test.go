@@ -149,3 +149,30 @@ func TestDamagedMemberRepairsItself(t *testing.T) {
 		t.Errorf("the log does not name the damage:\n%s", log)
 	}
 }
+
+// Only the leader writes decisions, but each node must accept its own hole.
+func TestEachMemberAcceptsALostRecord(t *testing.T) {
+	soak.Only(t)
+	c, ctx := harness.Neighbours(t)
+	must := func(n *node.Node, args ...string) string {
+		t.Helper()
+		out, err := n.CLI(ctx, args...)
+		if err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		return out
+	}
+	for _, command := range markingCommands {
+		must(c.Nodes[0], command...)
+	}
+	for _, n := range c.Nodes {
+		must(n, "snapshot", "save", filepath.Join(t.TempDir(), "flushed.instar"))
+		rot(t, n, oldReason)
+	}
+
+	for _, n := range c.Nodes {
+		if out := must(n, "snapshot", "repair", "-accept-damage"); !strings.Contains(out, "has a hole at record ") {
+			t.Error(out)
+		}
+	}
+}

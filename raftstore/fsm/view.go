@@ -66,7 +66,17 @@ func (m *Machine) view(read func(v *view) error) error {
 		return err
 	}
 	defer v.release()
-	err = read(v)
+
+	// bbolt panics on a page that was damaged since the last check.
+	hasReturned := false
+	err = catch(func() error {
+		err := read(v)
+		hasReturned = true
+		return err
+	})
+	if !hasReturned {
+		signal(m.suspicion)
+	}
 	if core.CodeOf(err) == core.CodeCorrupt {
 		return explain(m.path, err)
 	}

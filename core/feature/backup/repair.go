@@ -98,10 +98,11 @@ func (r repairer) recordLoss(ctx context.Context, meta core.Meta, result core.St
 	if meta.Reason != "" {
 		meta.Reason += "; "
 	}
-	meta.Reason += fmt.Sprintf("a loss on node %s is accepted: %s", result.Node, result.Left.Text)
+	meta.Reason += fmt.Sprintf("a loss on node %s is accepted by %s: %s", result.Node, meta.Principal, result.Left.Text)
 
-	// No object changes, but a record needs an operation. This one is a condition that always holds.
-	absent := core.Op{Kind: core.KindCheckpoint, ID: "?hole", Delete: true}
+	// No object changes, but a record needs an operation. This one is a condition that always holds. It is about
+	// an object of this node, because a follower may write nothing else. The record is then one of its agent.
+	absent := core.Op{Kind: core.KindFinding, ID: result.Node + "/?hole", Delete: true}
 	_, err := r.store.Propose(ctx, core.Txn{Meta: meta, Ops: []core.Op{absent}})
 	return err
 }
