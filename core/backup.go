@@ -41,6 +41,8 @@ type BackupRepository struct {
 	RestoredDown []string `json:"restored_down,omitempty"`
 	// Saved has the time of the newest backup of each volume that instar manages, by VolumeID.
 	Saved map[string]time.Time `json:"saved,omitempty"`
+	// Fallbacks has, by VolumeID, the backup to take if a restore has found the newest one damaged. Since level 15.
+	Fallbacks map[string]BackupFallback `json:"fallbacks,omitempty"`
 	// Failing has the actions whose latest job has failed, except restores.
 	Failing map[BackupAction]Failing `json:"failing,omitempty"`
 	// Drills has the results of the drills of its newest backups, by service. Since level 11.
@@ -53,6 +55,13 @@ type BackupRepository struct {
 	Unsaved []Unsaved `json:"unsaved,omitempty"`
 	// Sizes has the largest parts of the latest backup, with only their volumes and sizes. Older members ignore it.
 	Sizes []BackupPart `json:"sizes,omitempty"`
+}
+
+// BackupFallback is the backup before a damaged one.
+type BackupFallback struct {
+	Damaged time.Time `json:"damaged"` // it applies while BackupRepository.Saved has this time
+	Backup  string    `json:"backup"`
+	Time    time.Time `json:"time"`
 }
 
 // BackupScheduledCheck is the key in BackupRepository.Failing for a check of a schedule that could not finish. Damage

@@ -65,6 +65,8 @@ type BackupTransfer struct {
 	Note    string `json:"note,omitempty"`
 	// InPlace: the current data of the volumes is deleted before the fetch. Since level 13.
 	InPlace bool `json:"in_place,omitempty"`
+	// Damaged: it has failed, because the backup is damaged. Since level 15.
+	Damaged bool `json:"damaged,omitempty"`
 }
 
 // Name identifies the transfer on its node.
@@ -108,6 +110,8 @@ type BackupStatus struct {
 	Note string `json:"note,omitempty"`
 	// Mixed: the source may have a part of its former and of its restored files. Since level 13.
 	Mixed bool `json:"mixed,omitempty"`
+	// Damaged: the fetch has failed, because the backup is damaged. Older leaders ignore it.
+	Damaged bool `json:"damaged,omitempty"`
 }
 
 // IsFinal reports whether the node has ended its work.

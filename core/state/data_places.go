@@ -21,9 +21,14 @@ func DataOf(r Reader, service string, measured []core.VolumeReplicaView, now tim
 			})
 		}
 		if taken, has := repository.Saved[vol.ID()]; has {
-			data.Places = addVolume(data.Places, vol.Name, core.DataPlace{
+			backup := core.DataPlace{
 				Kind: core.DataBackup, Taken: taken, Command: "instar backup restore " + DeclaredName(r, service),
-			})
+			}
+			if fallback := repository.Fallbacks[vol.ID()]; fallback.Damaged.Equal(taken) {
+				backup.Taken = fallback.Time
+				backup.Command += " -from " + fallback.Backup
+			}
+			data.Places = addVolume(data.Places, vol.Name, backup)
 		}
 	}
 	data.Places = append(data.Places, copyPlaces(r, service, measured, now)...)

@@ -115,3 +115,26 @@ func TestBackupInitNamesEachNodeWithAnUnfitRestic(t *testing.T) {
 			"backup", "init", repository, "-password-file", password)
 	}
 }
+
+// After the loss of a site, the newest backup of a volume is damaged. The restore and the status name the one before.
+func TestHintForADamagedBackupNamesTheEarlierOne(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	b := newBackedUp(t, os.Getenv("PATH"))
+	initBackups(b)
+	b.InVolume("echo first >word")
+	b.Must("backup", "create")
+	command := "instar backup restore db -from " + lastJob(b).Name
+
+	// Random data stays as it is in its pack, which is the only large new one.
+	b.InVolume("echo second >word; head -c 3M /dev/urandom >new")
+	b.Must("backup", "create")
+	find := "find data -type f -size +3000k -newer " + b.Volume() + "/word"
+	pack := strings.TrimSpace(harness.ScriptIn(t, b.Repository, find))
+	harness.FailOn(t, b.Change(pack, func(data []byte) { clear(data[len(data)/3 : len(data)/2]) }))
+
+	b.FailsSaying(loseSite(b), "the backup is damaged", command)
+	b.AwaitOutput(command, "status")
+	b.Must(append(strings.Fields(command)[1:], "-yes")...)
+	b.MustContain(b.InVolume("cat word"), "first")
+}

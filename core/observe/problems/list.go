@@ -28,7 +28,20 @@ type List struct {
 func (l List) For(caller route.Reader) []core.Risk {
 	out := l.readable(caller)
 	l.addCauses(out)
+	l.putApprovalFirst(out)
 	return out
+}
+
+// putApprovalFirst completes the hints about lost data. Their commands are refused while the cluster is frozen.
+func (l List) putApprovalFirst(risks []core.Risk) {
+	if l.view == nil || !state.IsFrozen(l.view) {
+		return
+	}
+	for i := range risks {
+		if r := &risks[i]; r.Hint != "" && slices.Contains(outageCodes, r.Code) {
+			r.Hint = "first `instar recovery approve`; then " + r.Hint
+		}
+	}
 }
 
 func (l List) readable(caller route.Reader) []core.Risk {

@@ -25,6 +25,8 @@ var (
 	ErrWrongPassword = errors.New("wrong password")
 	// ErrUnreadable is in the error of Snapshots if the store has a snapshot that restic cannot read.
 	ErrUnreadable = errors.New("the list of backups is incomplete")
+	// ErrDamaged is in the error of a restore if the repository lacks data of that snapshot, or has wrong data.
+	ErrDamaged = errors.New("the backup is damaged")
 
 	errLocked = errors.New("the repository is locked")
 )
@@ -141,6 +143,10 @@ func (r *Repository) explain(command string, said *messages, exit error) error {
 		return core.Errorf(core.CodeConflict, "%w: %s", errLocked, text).
 			WithHint("if that process has ended, its lock expires after 30 minutes")
 	}
+	if cause := damageCause.FindString(strings.Join(short, "\n")); command == "restore" && cause != "" {
+		return core.Errorf(core.CodeConflict, "restic %s: %s: %w", command, cause, ErrDamaged).
+			WithHint("choose another backup with -from")
+	}
 	if cause, hint := findCause(short); command == "restore" && cause != "" {
 		return core.Errorf(core.CodeConflict, "restic %s: %s", command, cause+advice).WithHint("%s", hint)
 	}
@@ -163,17 +169,16 @@ func (r *Repository) explainEnd(reason error, said *messages) error {
 	return reason
 }
 
-// fetchCauses are the usual reasons why a fetch fails. restic repeats them for each file.
+// damageCause matches what restic says about damaged data.
+var damageCause = regexp.MustCompile(`ciphertext verification failed|wrong data returned|invalid data returned|` +
+	`not found in (repository|index)|The specified key does not exist`)
+
+// fetchCauses are the other usual reasons why a fetch fails. restic repeats them for each file.
 var fetchCauses = []struct {
 	said *regexp.Regexp
 	hint string
 }{
 	{regexp.MustCompile(`no space left on device|disk quota exceeded`), "free some room on that node, and restore again"},
-	{
-		regexp.MustCompile(`ciphertext verification failed|wrong data returned|invalid data returned|` +
-			`not found in (repository|index)|The specified key does not exist`),
-		"the backup is damaged: `instar backup check` finds what it lacks, and -from chooses another one",
-	},
 	{
 		regexp.MustCompile(`connection refused|connection reset by peer|no such host|no route to host|i/o timeout`),
 		"the node does not reach the store of the repository; restore again when it does",

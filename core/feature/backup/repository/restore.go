@@ -235,6 +235,8 @@ func (r *runner) restore(ctx context.Context, job *core.BackupJob) error {
 			notes = append(notes, t.Note)
 		}
 		switch {
+		case t.Damaged && t.IsManaged():
+			err = errors.Join(err, fmt.Errorf("%s is not restored: %s; %s", t.Text(), t.Failure, r.offerEarlier(ctx, job, &t)))
 		case t.Failure != "":
 			err = errors.Join(err, fmt.Errorf("%s is not restored: %s", t.Text(), t.Failure))
 		case t.Snapshot != "":

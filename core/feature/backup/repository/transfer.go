@@ -162,6 +162,7 @@ func (s *step) accept(tx *state.Tx, status *core.BackupStatus) error {
 	case status.Mixed && state.HasLevel(tx, core.LevelWhole):
 		t.State, t.Failure = core.TransferUndoing, status.Failure
 	case result == nil:
+		t.Damaged = status.Damaged && state.HasLevel(tx, core.LevelOutcomes)
 		return failed(status.Failure)
 	case result.Node != t.Node || result.Service != t.Service:
 		return failed("node " + t.Node + " has reported another transfer")

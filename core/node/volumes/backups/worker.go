@@ -158,6 +158,10 @@ func (w *Worker) transfer(ctx context.Context, t *core.BackupTransfer) jobs.Repo
 	if err := stepOf(t)(w, ctx, t, &status); err != nil {
 		status = core.BackupStatus{Failure: "node " + w.Node + ": " + Describe(err)}
 		status.Mixed = errors.Is(err, volumedir.ErrMixed)
+		status.Damaged = errors.Is(err, restic.ErrDamaged)
+		if status.Damaged && t.IsManaged() { // the leader adds the command for the earlier backup
+			status.Failure = "node " + w.Node + ": " + err.Error()
+		}
 	}
 
 	status.Format = core.Format
