@@ -169,6 +169,7 @@ const (
 	ProblemSingleVoter     ProblemCode = "single_voter"
 	ProblemNodeDown        ProblemCode = "node_down"
 	ProblemNodeDrained     ProblemCode = "node_drained"
+	ProblemIsolated        ProblemCode = "isolated"
 	ProblemLogForked       ProblemCode = "log_forked"
 	ProblemMember          ProblemCode = "member"
 	ProblemNodeCertificate ProblemCode = "node_certificate"

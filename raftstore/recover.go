@@ -205,6 +205,7 @@ func (s *Store) recovered(ctx context.Context, config RecoverConfig, result *Rec
 	}
 	identity := s.machine.Identity()
 	identity.Generation++
+	identity.Branch = newBranch()
 	err = incoming.Rename(identity, func(old core.TreeHead, lastTime int64) ([]byte, error) {
 		result.Previous = old
 		return s.recoverRecord(identity, old, lastTime, config.Meta, also)

@@ -48,8 +48,9 @@ func TestRecover(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	after := strings.TrimSuffix(before, "1") + "2"
-	if result.Previous.Origin != before || result.Previous.Size < 20 || result.Receipt.Origin != after ||
+	after := result.Receipt.Origin
+	isNextGeneration := strings.HasPrefix(after, strings.TrimSuffix(before, "1")+"2.")
+	if result.Previous.Origin != before || result.Previous.Size < 20 || !isNextGeneration ||
 		len(result.Former) != 2 || result.Uncertain == 0 {
 		t.Fatalf("%+v", result)
 	}

@@ -278,8 +278,13 @@ func (s *Store) identityAfter(incoming *fsm.Incoming, isEmpty func() bool) (fsm.
 			identity.Cluster, identity.ID, now.Cluster, now.ID, s.Seq()).
 			WithHint("restore it on a node that has no cluster yet, or choose a snapshot of this cluster")
 	}
+
+	// A running cluster never uses a generation twice, and its members may not know branches.
 	if now.ID == identity.ID {
 		identity.Generation = max(identity.Generation, now.Generation)
+		identity.Branch = now.Branch
+	} else {
+		identity.Branch = newBranch()
 	}
 	identity.Generation++
 	return identity, nil

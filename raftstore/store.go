@@ -251,6 +251,12 @@ func (s *Store) newIdentity() fsm.Identity {
 	return fsm.Identity{Cluster: name, ID: hex.EncodeToString(id[:]), Generation: 1}
 }
 
+func newBranch() string {
+	var branch [4]byte
+	rand.Read(branch[:]) // never fails
+	return hex.EncodeToString(branch[:])
+}
+
 // fail stops the store permanently: it refuses writes and gives up the leadership. Reads continue.
 func (s *Store) fail(err error) {
 	s.failOnce.Do(func() {

@@ -377,7 +377,7 @@ func TestRecoverFromLostQuorum(t *testing.T) {
 	survivor.ready()
 	awaitVoters(survivor, 1)
 	s := survivor.status()
-	if len(s.Members) != 1 || !strings.HasSuffix(s.Origin, "/2") {
+	if len(s.Members) != 1 || !strings.Contains(s.Origin, "/2.") {
 		t.Errorf("status %+v", s)
 	}
 	all[0].run() // returns with its old data

@@ -27,6 +27,9 @@ func CheckNotFrozen(r Reader) error {
 		WithHint("check `instar recovery show`, then run `instar recovery approve`; %s", core.WrongRestoreHint)
 }
 
+// IsIsolated reports whether the cluster may be a trial, which must send nothing to the places of the original.
+func IsIsolated(r Reader) bool { return Isolations.Seq(r, core.IsolationObject) != 0 }
+
 // floorShift gives each generation of a cluster 2^40 generations of routes. JSON readers are exact up to 2^53, which
 // allows 2^13 generations of the cluster.
 const floorShift = 40
@@ -45,6 +48,7 @@ func Generation(r Reader) uint64 {
 	generation := uint64(1)
 	for origin := range Lineages.All(r) {
 		_, last, _ := strings.Cut(origin[strings.Index(origin, "/")+1:], "/")
+		last, _, _ = strings.Cut(last, ".") // without the branch
 		if n, err := strconv.ParseUint(last, 10, 64); err == nil {
 			generation = max(generation, n)
 		}

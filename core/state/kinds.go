@@ -154,6 +154,7 @@ var (
 		func(v *core.SourceStatus) int { return v.Format }, nil)
 	RecoveryKeys = register(core.KindRecoveryKey, core.LevelApplications,
 		func(v *core.RecoveryKey) int { return v.Format }, nil)
+	Isolations   = register(core.KindIsolation, core.LevelOutcomes, func(v *core.Isolation) int { return v.Format }, nil)
 	Downloads    = register(core.KindDownload, core.LevelLasting, func(v *core.Download) int { return v.Format }, nil)
 	NodeSettings = register(core.KindNodeSettings, core.LevelVerified,
 		func(v *core.NodeSettings) int { return v.Format }, nil)

@@ -73,7 +73,7 @@ func TestRestoreInTheMiddleOfARollout(t *testing.T) {
 	// All records before the snapshot must be in the restored log.
 	checkpoint, err := c.Node.API.Checkpoint(t.Context())
 	harness.FailOn(t, err)
-	if !strings.HasSuffix(checkpoint.Head.Origin, "/2") || checkpoint.Head.Size <= manifest.Head.Size {
+	if !strings.Contains(checkpoint.Head.Origin, "/2.") || checkpoint.Head.Size <= manifest.Head.Size {
 		t.Errorf("the log continues as %s with %d records, after %d of %s",
 			checkpoint.Head.Origin, checkpoint.Head.Size, manifest.Head.Size, manifest.Head.Origin)
 	}
@@ -95,7 +95,7 @@ func TestRestoreInPlace(t *testing.T) {
 	customers := c.Customers(0.2)
 
 	c.Must("snapshot", "restore", file, "-yes")
-	if status, err := c.Node.API.Status(t.Context()); err != nil || !strings.HasSuffix(status.Origin, "/2") {
+	if status, err := c.Node.API.Status(t.Context()); err != nil || !strings.Contains(status.Origin, "/2.") {
 		t.Errorf("the status has the origin %q, %v; want generation 2", status.Origin, err)
 	}
 	c.Await("what is found", func() bool {

@@ -104,6 +104,9 @@ type Identity struct {
 	Cluster    string `json:"cluster"` // name
 	ID         string `json:"id"`      // random, made once
 	Generation uint64 `json:"generation"`
+	// Branch is random, and new whenever a log continues on another machine. Two restores of one snapshot have the same
+	// generation, but must not have the same origin.
+	Branch string `json:"branch,omitempty"`
 }
 
 // Origin returns the name of the log in receipts and checkpoints; empty without an identity.
@@ -111,7 +114,11 @@ func (i Identity) Origin() string {
 	if i.ID == "" {
 		return ""
 	}
-	return fmt.Sprintf("%s/%s/%d", i.Cluster, i.ID, i.Generation)
+	origin := fmt.Sprintf("%s/%s/%d", i.Cluster, i.ID, i.Generation)
+	if i.Branch != "" {
+		origin += "." + i.Branch
+	}
+	return origin
 }
 
 func readIdentity(tx *bolt.Tx) (Identity, error) {

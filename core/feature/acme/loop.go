@@ -61,6 +61,7 @@ func (f *Feature) Loops() []loop.Loop {
 		Writes: []core.Kind{core.KindCertificate, core.KindSecretValue, core.KindRoute, core.KindRouteStatus},
 		Every:  resyncInterval,
 		Retry:  retry.Backoff{First: time.Second, Most: time.Minute}, RetryOnChange: true,
+		ActsOutside: true,
 		Start: func(term *loop.Term) loop.Reconciler {
 			c := newController(f)
 			c.term = term

@@ -11,13 +11,13 @@ import (
 	"github.com/instarhq/instar/core/state/loop"
 )
 
-// Loops returns the loop over streams. It waits for the approval of a recovery, so that a test of a backup does not
-// write into the archives of the original cluster.
+// Loops returns the loop over streams.
 func (f *Feature) Loops() []loop.Loop {
 	return []loop.Loop{{
-		Name:    "streams",
-		Watches: []core.Kind{core.KindStream},
-		Writes:  []core.Kind{core.KindStreamStatus},
+		Name:        "streams",
+		Watches:     []core.Kind{core.KindStream},
+		Writes:      []core.Kind{core.KindStreamStatus},
+		ActsOutside: true,
 		Start: func(term *loop.Term) loop.Reconciler {
 			return &controller{Feature: f, jobs: term.Jobs, started: map[string]core.Stream{}}
 		},

@@ -16,9 +16,10 @@ import (
 // write to the forge.
 func (f *Feature) Loops() []loop.Loop {
 	return []loop.Loop{{
-		Name:    "sources",
-		Watches: []core.Kind{core.KindSource, core.KindRollout, core.KindSecret},
-		Writes:  deploy.Writes(core.KindSourceStatus),
+		Name:        "sources",
+		Watches:     []core.Kind{core.KindSource, core.KindRollout, core.KindSecret},
+		Writes:      deploy.Writes(core.KindSourceStatus),
+		ActsOutside: true,
 		Start: func(term *loop.Term) loop.Reconciler {
 			return loop.RoundFunc(func(_ context.Context, due loop.Due) (time.Duration, error) {
 				f.match(term.Jobs, due.Changes)

@@ -92,6 +92,12 @@ func recoveryRisks(v *state.View, lostSecrets []string) (out []core.Risk) {
 			"to stop all unknown instances: "+findings.StopUnknownCommand,
 			"service %s has running instances that are unknown since a restore: %s", service, listSome(byService[service])))
 	}
+	if state.IsIsolated(v) {
+		out = append(out, risk(core.ProblemIsolated, core.SeverityWarning,
+			"unless this is a trial: instar backup resume",
+			"audit streams, notifications, renewals of certificates, Git sources and schedules of snapshots are paused "+
+				"since a restore"))
+	}
 	for _, name := range findings.PausedSources(v) {
 		out = append(out, about(name, risk(core.ProblemSourcePaused, core.SeverityWarning,
 			"to apply its branch again: instar source resume "+name,

@@ -30,6 +30,9 @@ type Loop struct {
 	Writes []core.Kind
 	// DuringRecovery lets the loop run while a restored cluster waits for the approval of its recovery.
 	DuringRecovery bool
+	// ActsOutside says that the loop changes something, or tells somebody, outside of the cluster. It does not run while
+	// state.IsIsolated.
+	ActsOutside bool
 
 	// Every is the longest time between two rounds that check everything; 0: no limit.
 	Every time.Duration

@@ -81,9 +81,27 @@ func (r *Runner) lead(ctx context.Context, l *Loop, writer *state.Writer, counte
 		return ctx.Err()
 	}
 	return r.State.RunUnfrozen(ctx, func(term context.Context, _ func() *state.View) error {
-		r.runTerm(term, l, counters)
+		// An isolation begins only with a restore, which ends the term.
+		if !l.ActsOutside || r.awaitOutside(term) {
+			r.runTerm(term, l, counters)
+		}
 		return term.Err()
 	})
+}
+
+// awaitOutside waits until the cluster is not isolated. It returns false if ctx ends before.
+func (r *Runner) awaitOutside(ctx context.Context) bool {
+	watch := r.State.Watch(core.KindIsolation)
+	defer watch.Stop()
+	for state.IsIsolated(r.State.View()) {
+		select {
+		case <-watch.Changed():
+			watch.Take()
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
 }
 
 // runTerm runs rounds until ctx ends, and waits for the jobs that they have started.

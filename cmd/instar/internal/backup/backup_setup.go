@@ -60,7 +60,9 @@ func (u commands) backupSetupCommands() []*cli.Command {
 		},
 		{
 			Name: "resume", Usage: "let a restored cluster make backups again",
-			Description: "Example:\n  instar backup resume", Flags: []cli.Flag{ui.ReasonFlag()},
+			Description: "Also resumes audit streams, notifications, renewals of certificates, reports to forges and " +
+				"schedules of snapshots.\nDo not run it in a trial.\n\nExample:\n  instar backup resume",
+			Flags: []cli.Flag{ui.ReasonFlag()},
 			Action: connect.NoArgument(func(c *cli.Context, api *client.Client) error {
 				receipt, err := api.ResumeBackups(c.Context, connect.Write(c))
 				if err != nil {

@@ -69,7 +69,8 @@ func (u commands) restoreSite(c *cli.Context, api *client.Client) error {
 		}
 
 		u.Say("  if disks of its former machines are left, they have newer data\n")
-		u.Say("  backups and Git sources are paused. Unless this is a trial: instar backup resume\n")
+		u.Say("  backups and Git sources are paused, and so are audit streams, notifications and renewals of certificates.\n")
+		u.Say("    Unless this is a trial: instar backup resume\n")
 		u.Say("    and for each Git source: instar source resume NAME\n")
 		u.Say("  tokens that were revoked after the backup are valid again: instar token list\n")
 		u.sayPausedTargets(c.Context, api)

@@ -34,7 +34,7 @@ func (a *API) Routes() []route.Route {
 			ID: "show-recovery", Path: "GET /v1/recovery",
 			Summary: "Differences between running instances and the restored state",
 			Roles:   route.Everyone, Scope: route.WholeCluster,
-			Shows: []core.Kind{core.KindRecovery, core.KindFinding},
+			Shows: []core.Kind{core.KindRecovery, core.KindFinding, core.KindIsolation},
 		}, a.show),
 		route.Write(route.Operation{
 			ID: "approve-recovery", Path: "POST /v1/recovery/approve",

@@ -152,10 +152,19 @@ func (s *Service) accessOfNodes(ctx context.Context, r *restic.Repository) (rest
 	return r.AddKey(ctx, "instar-nodes", rand.Text())
 }
 
-// Resume lets a restored cluster write to the repository again.
+// Resume ends a trial: it lets a restored cluster write to the repository again, and ends its isolation.
 func (s *Service) Resume(ctx context.Context, meta core.Meta) (core.Receipt, error) {
-	return s.update(ctx, meta, func(r *core.BackupRepository) error {
-		r.Paused, r.RestoredFrom, r.RestoredSources, r.RestoredDown = false, "", nil, nil
-		return nil
+	return s.State.Update(ctx, meta, func(tx *state.Tx) error {
+		if state.IsIsolated(tx) {
+			state.Isolations.Delete(tx, core.IsolationObject)
+			if state.BackupRepositories.Seq(tx, core.BackupRepositoryObject) == 0 {
+				return nil
+			}
+		}
+
+		return change(tx, func(r *core.BackupRepository) error {
+			r.Paused, r.RestoredFrom, r.RestoredSources, r.RestoredDown = false, "", nil, nil
+			return nil
+		})
 	})
 }

@@ -80,7 +80,7 @@ func (s *Service) commands() []route.Route {
 		}),
 		route.Write(route.Operation{
 			ID: "resume-backups", Path: "POST /v1/backup/resume",
-			Summary: "Let a restored cluster write to the repository again",
+			Summary: "Let a restored cluster write to the repository again, and to all other places of the original",
 			Roles:   route.Operators, Scope: route.WholeCluster, Verb: core.VerbBackupResume, DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, _ *commandInput) (core.Receipt, error) {
 			return s.Resume(ctx, meta)

@@ -198,7 +198,11 @@ func (n *Node) replace(
 		if err != nil {
 			return nil, err
 		}
-		ops = slices.Concat(ops, moved, leases, paused, backups, addresses, copies)
+		isolation, err := n.isolate(ctx, snapshot, r.Manifest.ClusterID)
+		if err != nil {
+			return nil, err
+		}
+		ops = slices.Concat(ops, moved, leases, paused, backups, addresses, copies, isolation)
 		recovery := core.Recovery{Format: core.Format, Since: time.Now().UTC().Round(0), Rebuild: rebuild}
 		recovery.Tokens, err = cluster.CountRestoredTokens(ctx, snapshot, ops)
 		if err != nil {

@@ -39,9 +39,10 @@ type VolumeSaver interface {
 // data, or be a test, and its snapshots must not replace good ones.
 func (s *Service) Loop() loop.Loop {
 	return loop.Loop{
-		Name:   "snapshots",
-		Writes: []core.Kind{core.KindSchedule, core.KindVolumeSnapshot},
-		Every:  lookEvery,
+		Name:        "snapshots",
+		Writes:      []core.Kind{core.KindSchedule, core.KindVolumeSnapshot},
+		Every:       lookEvery,
+		ActsOutside: true,
 		Start: func(term *loop.Term) loop.Reconciler {
 			return &scheduler{Service: s, log: term.Log, failed: map[string]backoff{}, seen: map[string]uint64{}}
 		},
