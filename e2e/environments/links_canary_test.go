@@ -30,8 +30,9 @@ service "api" {
   %s
   env = { NEXT = var.next }
   rollout {
-    strategy = "canary"
-    bake     = "0s"
+    strategy       = "canary"
+    bake           = "0s"
+    max_error_rate = 0 # only the analysis judges
     step {
       weight = 50
       pause  = "1s"
