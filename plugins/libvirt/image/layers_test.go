@@ -138,6 +138,26 @@ func TestDiskHasTheFilesOfTheLayers(t *testing.T) {
 	wantEmpty(t, s)
 }
 
+func TestDiskInheritsNothingFromTheStorage(t *testing.T) {
+	needRoot(t)
+	// The version, and the entries user::rwx, user:1000:rwx, group::r-x, mask::rwx and other::r-x.
+	const acl = "\x02\x00\x00\x00" + "\x01\x00\x07\x00\xff\xff\xff\xff" + "\x02\x00\x07\x00\xe8\x03\x00\x00" +
+		"\x04\x00\x05\x00\xff\xff\xff\xff" + "\x10\x00\x07\x00\xff\xff\xff\xff" + "\x20\x00\x05\x00\xff\xff\xff\xff"
+	s := newStore(t)
+	check(syscall.Setxattr(s.Dir, "system.posix_acl_default", []byte(acl), 0))
+	check(os.Chown(s.Dir, 0, 1000))
+	check(syscall.Chmod(s.Dir, 0o2755))
+
+	shadow := entry{tar.Header{Name: "etc/shadow", Mode: 0o640, Gid: 42}, "secret"}
+	i := must(s.Open(must(s.Resolve(t.Context(), saved(t, system, layer(shadow)))).Digest))
+	for _, name := range []string{"/", "/etc", "/etc/shadow"} {
+		got := debugfs(i.Disk, "stat "+name)
+		if !strings.Contains(got, "Mode: 0") || strings.Contains(got, "posix_acl") || strings.Contains(got, "Group: 1000") {
+			t.Errorf("%s has %s", name, got)
+		}
+	}
+}
+
 func TestUnusableLayersAreRefused(t *testing.T) {
 	needRoot(t)
 	for message, top := range map[string][]byte{

@@ -50,6 +50,10 @@ func Make(ctx context.Context, job Job) (_ *Process, err error) {
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(private)) }()
 
+	if err := disinherit(private); err != nil {
+		return nil, err
+	}
+
 	t := &tree{dir: filepath.Join(private, "root"), limit: job.MaxSize}
 	if err := errors.Join(os.Mkdir(t.dir, 0o755), os.Chmod(t.dir, 0o755)); err != nil {
 		return nil, err
@@ -79,6 +83,16 @@ func Make(ctx context.Context, job Job) (_ *Process, err error) {
 		return nil, err
 	}
 	return process, t.writeDisk(ctx, job.Disk)
+}
+
+// disinherit keeps a new directory from passing on what it has got from the node's storage: a default ACL, and a group.
+// The files of the guest would keep them, and a user of the guest could then read /etc/shadow.
+func disinherit(dir string) error {
+	err := syscall.Removexattr(dir, "system.posix_acl_default")
+	if err != nil && !errors.Is(err, syscall.ENODATA) && !errors.Is(err, syscall.ENOTSUP) {
+		return fmt.Errorf("remove the default ACL of %s: %w", dir, err)
+	}
+	return os.Chmod(dir, 0o700) // without setgid
 }
 
 // writeDisk makes a file system without a journal, because a guest boots only once.
