@@ -84,10 +84,7 @@ func (m *Matcher) unknown(content bill.Content, packages []pkg.Package, reports 
 	g := gaps{ecosystems: map[string]bool{}, distributions: map[string]bool{}, homeless: map[string]int{}}
 	for i := range packages {
 		p := &packages[i]
-		// The main module of a Go program has a version only if it was installed with `go install`. Its missing version
-		// is not reported.
-		goProgram, ok := p.Metadata.(pkg.GolangBinMetadata)
-		if !bill.IsVersion(p.Version) && (!ok || goProgram.MainModule != p.Name) {
+		if !bill.IsVersion(p.Version) && m.needsVersion(p) {
 			g.unversioned = append(g.unversioned, p.Name)
 		}
 		if reported[string(p.Type)] {
@@ -103,6 +100,15 @@ func (m *Matcher) unknown(content bill.Content, packages []pkg.Package, reports 
 		out = append(out, gap)
 	}
 	return out, nil
+}
+
+// needsVersion reports whether a package without a version makes the result unknown. The main module of a Go program
+// mostly has none, and is mostly the user's own. So it counts only if an advisory is about it.
+func (m *Matcher) needsVersion(p *pkg.Package) bool {
+	if program, ok := p.Metadata.(pkg.GolangBinMetadata); !ok || program.MainModule != p.Name {
+		return true
+	}
+	return slices.ContainsFunc(m.provider.databases, func(d *database) bool { return d.names[strings.ToLower(p.Name)] })
 }
 
 func (m *Matcher) gap(g *gaps, p *pkg.Package) error {
