@@ -61,6 +61,21 @@ func TestReleaseIsWhatItsOwnBuildHasMade(t *testing.T) {
 	}
 }
 
+func TestEditThatKeepsSizeAndDateIsReleased(t *testing.T) {
+	soak.Only(t)
+	s := newSiteWith(t, 1, siteOptions{})
+	s.writeSimpleProject("127.0.0.1:1/base:1")
+	for i, l := range []*laptop{s.newCurrentLaptop(), s.newClassicLaptop()} {
+		for edit := range 2 {
+			text := fmt.Sprint("edit ", i, edit)
+			s.write("web/index.html", text)
+			s.shell("touch -d 2020-01-01 web/index.html")
+			l.run(0, "apply -yes")
+			s.wantPage("/index.html", text)
+		}
+	}
+}
+
 // writeSimpleProject writes a service that serves the folder web.
 func (s *site) writeSimpleProject(base string) {
 	s.shell("mkdir -p web")

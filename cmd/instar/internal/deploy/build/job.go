@@ -138,7 +138,10 @@ func (e *Engine) Build(ctx context.Context, j *Job, inputs core.Digest, say func
 		command = append(command, "--label", inputsLabel+"="+string(inputs))
 	}
 
-	cmd := exec.CommandContext(ctx, e.Program, slices.Concat(command, e.flags, secrets.flags, e.args(j))...)
+	folder, remove := e.renameContext(j)
+	defer remove()
+
+	cmd := exec.CommandContext(ctx, e.Program, slices.Concat(command, e.flags, secrets.flags, e.args(j, folder))...)
 	cmd.Env, cmd.Stdin = slices.Concat(e.env, secrets.env), strings.NewReader(j.Inline)
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, stopPatience
 
@@ -167,7 +170,21 @@ func (e *Engine) Build(ctx context.Context, j *Job, inputs core.Digest, say func
 	return &Result{ID: image.ID, tag: j.Tag, tagged: image.Metadata.LastTagTime}, nil
 }
 
-func (e *Engine) args(j *Job) []string {
+// renameContext returns a link to the context, with a name that no build has used. BuildKit keeps a copy of each
+// context by its name, and would not read a file again whose size and date are the same. Layers are cached by content,
+// so they are still reused.
+func (e *Engine) renameContext(j *Job) (folder string, remove func()) {
+	link := filepath.Join(os.TempDir(), "instar-context-"+strings.ToLower(rand.Text()))
+	target, err := filepath.Abs(j.Context)
+
+	// Windows lets only some users make a link.
+	if !e.hasBuildKit() || spec.IsRemoteContext(j.Context) || err != nil || os.Symlink(target, link) != nil {
+		return j.Context, func() {}
+	}
+	return link, func() { _ = os.Remove(link) } // a link that stays does no harm
+}
+
+func (e *Engine) args(j *Job, folder string) []string {
 	args := append(slices.Clone(j.Flags), "--tag", j.Tag)
 	if file := cmp.Or(j.dockerfile(), j.Dockerfile); file != "" {
 		args = append(args, "--file", file)
@@ -185,7 +202,7 @@ func (e *Engine) args(j *Job) []string {
 	for _, name := range slices.Sorted(maps.Keys(j.Args)) {
 		args = append(args, "--build-arg", name+"="+j.Args[name])
 	}
-	return append(args, "--", j.Context)
+	return append(args, "--", folder)
 }
 
 // IsForeign reports whether a job is for another processor than that of the engine.
