@@ -38,7 +38,7 @@ func (d *Daemon) awaitUsableStore(ctx context.Context) error {
 	if servers, _ := d.store.Servers(); d.member == nil || len(servers) < 2 {
 		damage := fmt.Errorf("the store in %s is damaged: %s", d.dir.File("store"), d.store.Damage().Text)
 		if raftstore.CanRebuild(d.dir.File("store")) {
-			return unusable(damage, d.adviseOnStore(true))
+			return unusable(damage, d.adviseOnStore(true)+". Or "+remedy)
 		}
 		return unusable(damage, remedy+". If none has these records, "+d.adviseOnStore(true))
 	}

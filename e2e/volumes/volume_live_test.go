@@ -70,6 +70,7 @@ func TestDataIsInClusterSnapshots(t *testing.T) {
 	c.LoseMachine()
 	c.Restore(files[0], "-rebuild")
 	c.Await("the recovery is approved", func() bool { view, ok := c.Recovery(); return !ok || !view.Approved.IsZero() })
+	c.Must("backup", "resume")
 	c.Await("the restored schedule, which is due, fails without the data", func() bool {
 		page, err := c.Node.API.Schedules(t.Context(), client.List{})
 		return err == nil && len(page.Items) == 1 && page.Items[0].Failing != nil
