@@ -127,6 +127,21 @@ func TestAuditListMissesNothing(t *testing.T) {
 	}
 }
 
+func TestAuditListHasAllThatPeopleDidToAService(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	c := harness.NewCluster(t)
+	c.Deploy("version=1")
+	began := time.Now().Format(time.RFC3339Nano)
+	c.Must("service", "restart", "shop")
+	c.Must("checkpoint", "create", "other")
+
+	list := c.Must("audit", "list", "-o", "json", "-people", "-object", "service/shop", "-since", began)
+	if got := authorsAndVerbs(t, list); len(got) != 1 || !strings.Contains(got[0], "restart") {
+		t.Errorf("got %q", got)
+	}
+}
+
 func authorsAndVerbs(t *testing.T, list string) (all []string) {
 	var records []core.Record
 	harness.FailOn(t, json.Unmarshal([]byte(list), &records))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/recorddiff"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -89,13 +90,20 @@ func (in *listRecordsInput) matches(rec *core.Record) bool {
 	if slices.ContainsFunc(in.Without, func(prefix string) bool { return strings.HasPrefix(m.Principal, prefix) }) {
 		return false
 	}
-	if in.Object == "" {
-		return true
-	}
-	kind, id, one := strings.Cut(in.Object, "/")
+	return in.Object == "" || changes(rec, in.Object)
+}
+
+// changes reports whether a record writes an object, or any of a kind. People also change a service through its parts:
+// a restart writes instances, and a promotion a rollout. What instar itself writes to those would bury the rest.
+func changes(rec *core.Record, object string) bool {
+	kind, id, one := strings.Cut(object, "/")
+	withParts := kind == string(core.KindService) && id != "" && !recorddiff.IsOwnWork(rec)
 	for i := range rec.Txn.Ops {
 		o := &rec.Txn.Ops[i]
 		if string(o.Kind) == kind && (!one || o.ID == id) {
+			return true
+		}
+		if withParts && state.ServiceOf(o) == id {
 			return true
 		}
 	}
