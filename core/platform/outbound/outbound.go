@@ -94,15 +94,21 @@ func (s Settings) Export(dataDir string) error {
 	return os.Setenv(bundleVariable, bundle)
 }
 
-// direct returns the value of NO_PROXY that adds to an inherited one.
+// direct returns the value of NO_PROXY that adds to an inherited one, in a form that Go, curl and Python read alike.
 func (s Settings) direct(inherited string) string {
-	if inherited == "*" { // curl and Python take it for all hosts only if it stands alone
-		return inherited
-	}
-
 	entries := slices.Concat(alwaysDirect, s.NoProxy)
 	if inherited != "" {
-		entries = append(entries, inherited)
+		entries = append(entries, strings.Split(inherited, ",")...)
+	}
+
+	for i, entry := range entries {
+		entry = strings.TrimSpace(entry)
+		if entry == "*" { // curl and Python take it for all hosts only if it stands alone
+			return entry
+		}
+		if domain, isPattern := strings.CutPrefix(entry, "*."); isPattern { // only Go knows that spelling
+			entries[i] = "." + domain
+		}
 	}
 	return strings.Join(entries, ",")
 }

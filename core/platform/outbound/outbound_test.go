@@ -82,6 +82,8 @@ func TestWhatIsReachedDirectly(t *testing.T) {
 		{proxy: "http://proxy.test", want: always},
 		{proxy: "http://proxy.test", inherited: ".corp.test", want: always + ",.corp.test"},
 		{proxy: "http://proxy.test", inherited: "*", want: "*"},
+		{proxy: "http://proxy.test", inherited: "a.test, *", want: "*"},
+		{proxy: "http://proxy.test", inherited: "a.test,*.corp.test", want: always + ",a.test,.corp.test"},
 	} {
 		clearEnvironment(t)
 		t.Setenv("HTTP_PROXY", c.proxy)
