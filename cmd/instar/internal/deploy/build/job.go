@@ -174,11 +174,13 @@ func (e *Engine) Build(ctx context.Context, j *Job, inputs core.Digest, say func
 // context by its name, and would not read a file again whose size and date are the same. Layers are cached by content,
 // so they are still reused.
 func (e *Engine) renameContext(j *Job) (folder string, remove func()) {
+	if !e.hasBuildKit() || spec.IsRemoteContext(j.Context) {
+		return j.Context, func() {}
+	}
+
 	link := filepath.Join(os.TempDir(), "instar-context-"+strings.ToLower(rand.Text()))
 	target, err := filepath.Abs(j.Context)
-
-	// Windows lets only some users make a link.
-	if !e.hasBuildKit() || spec.IsRemoteContext(j.Context) || err != nil || os.Symlink(target, link) != nil {
+	if err != nil || os.Symlink(target, link) != nil { // Windows lets only some users make a link
 		return j.Context, func() {}
 	}
 	return link, func() { _ = os.Remove(link) } // a link that stays does no harm
