@@ -124,7 +124,8 @@ type PatchStep struct {
 	DerivedAt time.Time `json:"derived_at,omitzero"`
 	// Packages is the difference between the SBOMs of a derived To and of its parent, sorted by type and name.
 	Packages []PackageChange `json:"packages,omitempty"`
-	// Left has vulnerabilities that a derived To still has, the worst first, each with the reason.
+	// Left has vulnerabilities that To still has, the worst first: the severe ones, or of a derived To all, each with the
+	// reason.
 	Left []string `json:"left,omitempty"`
 	// Result is that of Rollout, when the step has ended. Older members ignore it.
 	Result RolloutResult `json:"result,omitempty"`

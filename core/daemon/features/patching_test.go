@@ -257,7 +257,7 @@ func TestPatchRefuses(t *testing.T) {
 			found []core.Vulnerability
 			want  string
 		}{
-			"": {nil, "no newer version at " + source},
+			"": {nil, "no newer version at " + source + "; other versions count only with follow"},
 			"same": {
 				[]core.Vulnerability{vulnerable(critical, core.AdvisoryCritical)},
 				"the replacement has " + critical + ", too: openssl 3.0.1",

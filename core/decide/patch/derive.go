@@ -143,7 +143,7 @@ func (d *Derivation) whyWait(known, now time.Time) string {
 
 // Reject handles a step that has no replacement, or none that is better. If the source is the reason, it may derive.
 func Reject(s *core.PatchStep, n *Situation, p *core.Patch, reason string) {
-	s.State, s.Note, s.Fixes = core.StepRefused, reason, nil
+	s.State, s.Note, s.Fixes, s.Left = core.StepRefused, reason, nil, nil
 	switch {
 	case s.To.IsDerived():
 		s.Left = n.Derivation.explainLeft(n.targets(p, &n.Is))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // keptPlan is the time for which a planned patch can be started.
@@ -201,5 +202,16 @@ func judge(s *core.PatchStep, now *Situation, p *core.Patch, at time.Time) {
 		acceptDerived(s, now, fixes)
 	default:
 		s.State, s.Note, s.Fixes = core.StepReady, "", idsOf(fixes)
+		s.Left = nameSevere(now.Is.Open)
 	}
+}
+
+// nameSevere names the vulnerabilities that are exploited, critical or high, the worst first.
+func nameSevere(open []core.Vulnerability) (names []string) {
+	for _, v := range without(open, nil) {
+		if badness(&v) <= core.AdvisoryHigh.Rank() {
+			names = append(names, fmt.Sprintf("%s (%s) in %s %s", v.ID, v.Severity, v.Package, v.Version))
+		}
+	}
+	return english.Shorten(names, maxLeft)
 }

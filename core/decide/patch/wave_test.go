@@ -28,3 +28,24 @@ func TestPrimaryIsPatchedLast(t *testing.T) {
 		p.Steps[begin[0]].State = core.StepPatched
 	}
 }
+
+func TestStepNamesWhatItsReplacementLeaves(t *testing.T) {
+	t.Parallel()
+	open := []core.Vulnerability{
+		{ID: "CVE-1", Severity: core.AdvisoryCritical, Package: "openssl", Version: "3"},
+		{ID: "CVE-2", Severity: core.AdvisoryLow, Package: "sed", Version: "4"},
+		{ID: "CVE-3", Severity: core.AdvisoryHigh, Package: "zlib", Version: "1"},
+	}
+	p := core.Patch{State: core.PatchPlanned, Vulnerability: "CVE-1", Steps: []core.PatchStep{
+		{Service: "web", State: core.StepScanning, To: core.Artifact{Digest: "sha256:new"}},
+	}}
+	p, _, _ = patch.Advance(p, func(*core.PatchStep) patch.Situation {
+		return patch.Situation{
+			Was: patch.Contents{Assessed: true, Open: open}, Is: patch.Contents{Assessed: true, Open: open[1:]},
+		}
+	}, time.Time{})
+
+	if s := p.Steps[0]; s.State != core.StepReady || fmt.Sprint(s.Left) != "[CVE-3 (high) in zlib 1]" {
+		t.Errorf("the step is %+v", s)
+	}
+}

@@ -190,6 +190,9 @@ func (f *Feature) stepOf(
 		reason = err.Error()
 	case next.Digest == s.From.Origin().Digest:
 		reason = "no newer version at " + s.From.Source
+		if settings.Spec.Follow == "" {
+			reason += "; other versions count only with follow in the block patch"
+		}
 	case p.Auto && wasTakenBack(r, rev.Service, next.Digest, f.Now()):
 		reason = noteTakenBack
 	default:

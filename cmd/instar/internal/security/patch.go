@@ -364,7 +364,7 @@ func (u commands) printPatch(p *core.Patch) error {
 		return err
 	}
 	for i := range p.Steps {
-		u.printDerived(&p.Steps[i])
+		u.printReplacement(&p.Steps[i])
 	}
 	if p.State == core.PatchPlanned && ready {
 		u.Tell("this is only a plan; to roll it out: instar patch run %s\n", p.ID)
@@ -372,13 +372,15 @@ func (u commands) printPatch(p *core.Patch) error {
 	return nil
 }
 
-// printDerived shows in what the derived replacement of a step differs from its parent.
-func (u commands) printDerived(s *core.PatchStep) {
-	if !s.To.IsDerived() {
-		return
+// printReplacement shows in what a derived replacement differs from its parent, and what a replacement does not fix.
+func (u commands) printReplacement(s *core.PatchStep) {
+	switch {
+	case s.To.IsDerived():
+		u.Tell("%s: derived from %s\n", s.Service, s.To.Parent)
+	case len(s.Left) > 0:
+		u.Tell("%s: the replacement has other vulnerabilities\n", s.Service)
 	}
 
-	u.Tell("%s: derived from %s\n", s.Service, s.To.Parent)
 	for _, change := range s.Packages {
 		u.Tell("  %s\n", table.Clean(change.String()))
 	}
