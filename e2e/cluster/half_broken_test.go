@@ -179,17 +179,17 @@ func TestHalfBrokenAtRandom(t *testing.T) {
 			"first": play(1, false), "second": play(2, false), mixed: play(3, true),
 		}, harness.MountDataDirs, func(t *testing.T, o *node.ClusterOptions) {
 			if strings.Contains(t.Name(), strings.ReplaceAll(mixed, " ", "_")) {
-				runThirdBy(old, o)
+				runFirstBy(old, o)
 			}
 		})
 	}
 }
 
-// runThirdBy gives the third node another instard.
-func runThirdBy(instard string, o *node.ClusterOptions) {
+// runFirstBy gives the first node another instard. It must found the cluster, because it could not join a newer one.
+func runFirstBy(instard string, o *node.ClusterOptions) {
 	enter := o.Wrap
 	o.Wrap = func(i int, command []string) []string {
-		if i == 3 && filepath.Base(command[0]) == "instard" {
+		if i == 1 && filepath.Base(command[0]) == "instard" {
 			command = append([]string{instard}, command[1:]...)
 		}
 		return enter(i, command)
