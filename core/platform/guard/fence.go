@@ -1,6 +1,7 @@
 package guard
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -215,16 +216,41 @@ func Kill(cgroup string) bool {
 	}
 
 	for _, pid := range pids {
-		if !hasKillSignal(pid) {
+		if !isDying(pid) {
 			return false
 		}
 	}
 	return true
 }
 
-// hasKillSignal reports whether SIGKILL is pending for a process. It stays so until the last thread has ended.
-func hasKillSignal(pid string) bool {
-	status, _ := os.ReadFile("/proc/" + pid + "/status") // if it has just ended, the next call does not list it
+// isDying reports whether each thread of a process is exiting, or will be when it leaves the kernel. The process as a
+// whole does not tell: one that is dying of its stop signal takes no SIGKILL any more.
+func isDying(pid string) bool {
+	threads, _ := filepath.Glob("/proc/" + pid + "/task/*") // the pattern is valid
+	for _, thread := range threads {
+		if !isExiting(thread) && !hasKillSignal(thread) {
+			return false
+		}
+	}
+	return len(threads) > 0 // if it has just ended, the next call does not list it
+}
+
+// isExiting reads the flag PF_EXITING of a thread, which the kernel never clears.
+func isExiting(thread string) bool {
+	const flagsAfterName, exiting = 6, 0x4
+	stat, _ := os.ReadFile(thread + "/stat") // what cannot be read proves nothing
+	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
+	if len(fields) <= flagsAfterName {
+		return false
+	}
+
+	flags, _ := strconv.ParseUint(fields[flagsAfterName], 10, 64) // 0 after an error
+	return flags&exiting != 0
+}
+
+// hasKillSignal reports whether SIGKILL is pending for a thread.
+func hasKillSignal(thread string) bool {
+	status, _ := os.ReadFile(thread + "/status") // what cannot be read proves nothing
 	for line := range strings.Lines(string(status)) {
 		name, mask, _ := strings.Cut(strings.TrimSpace(line), ":\t")
 		if name != "ShdPnd" && name != "SigPnd" {
