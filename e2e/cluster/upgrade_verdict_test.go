@@ -19,7 +19,8 @@ func TestReleasesAreJudgedBehindAnOlderDriver(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
 	bin, artifact := t.TempDir(), t.TempDir()
-	harness.ScriptIn(t, bin, fmt.Sprintf("cp %q/* .; cp %q/instar-traffic-proxy .", harness.Built.Bin, releasedBinaries(t)))
+	harness.ScriptIn(t, bin,
+		fmt.Sprintf("cp %q/* .; cp %q/instar-traffic-proxy .", harness.Built.Bin, releasedBinaries(t)))
 	harness.FailOn(t, node.BuildPackage(t.Context(), harness.Built.Repository, "./e2e/apps/mirror",
 		filepath.Join(artifact, "mirror")))
 	c := harness.StartCluster(t, node.Options{Bin: bin}, func(string) {})

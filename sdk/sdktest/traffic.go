@@ -50,8 +50,8 @@ func TrafficChecks(open func(T) TrafficFixture) []Check {
 		return common
 	})
 	for _, group := range [][]trafficCheck{
-		trafficState, trafficMemory, trafficInterrupted, trafficRequests, trafficStreams, trafficRemoval, trafficCounts, trafficOutcomes,
-		trafficRemote, trafficHold, trafficSticky, trafficGuards, trafficFilters, trafficLimits, trafficBackend,
+		trafficState, trafficMemory, trafficInterrupted, trafficRequests, trafficStreams, trafficRemoval, trafficCounts,
+		trafficOutcomes, trafficRemote, trafficHold, trafficSticky, trafficGuards, trafficFilters, trafficLimits, trafficBackend,
 		trafficShared, trafficTLS,
 	} {
 		for _, c := range group {

@@ -27,7 +27,8 @@ func NewBudget(dir string) *Budget {
 
 // Take returns ErrNoRoom if more bytes would take the reserve.
 func (b *Budget) Take(bytes int64) error {
-	if b.unchecked += bytes; b.unchecked >= measureEvery {
+	b.unchecked += bytes
+	if b.unchecked >= measureEvery {
 		measured, _ := b.measure() // as in NewBudget
 		b.left = min(b.left, measured)
 		b.unchecked = 0

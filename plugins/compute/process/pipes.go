@@ -76,8 +76,8 @@ func (t *target) Exec(
 	var copies sync.WaitGroup
 	var writing sync.Mutex
 	for from, to := range map[*os.File]io.Writer{pipes.Out: stdout, pipes.Err: stderr} {
-		defer context.AfterFunc(ctx, func() { _ = from.SetReadDeadline(time.Now()) })()
 		copies.Go(func() {
+			defer context.AfterFunc(ctx, func() { _ = from.SetReadDeadline(time.Now()) })()
 			if _, err := io.Copy(lockedWriter{&writing, to}, from); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 				cancel(err)
 			}

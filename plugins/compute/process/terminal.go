@@ -23,8 +23,8 @@ const (
 
 var _ sdk.Attacher = (*target)(nil)
 
-// terminals has the driver's ends of terminals and pipes that wait for Attach, by the instance's id. When the driver's process
-// ends, the kernel sends SIGHUP to their programs.
+// terminals has the driver's ends of terminals and pipes that wait for Attach, by the instance's id. When the
+// driver's process ends, the kernel sends SIGHUP to their programs.
 type terminals struct {
 	mu   sync.Mutex
 	free map[string]*launch.Session
