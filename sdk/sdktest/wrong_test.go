@@ -63,8 +63,10 @@ func oneOfEach(list []wrong) []wrong {
 	return some
 }
 
-// unchallenged are the checks without a wrong driver, and the reasons why there cannot be one.
-var unchallenged = map[string]string{}
+// unchallenged are the checks without a wrong driver here, and the reasons why there cannot be one.
+var unchallenged = map[string]string{
+	"compute pipes/cancelled": "it needs a program with real pipes, so its wrong driver is in the tests of process",
+}
 
 // A check that no driver fails may not find anything.
 func TestEveryCheckHasAWrongDriver(t *testing.T) {
