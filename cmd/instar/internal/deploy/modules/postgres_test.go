@@ -18,7 +18,7 @@ import (
 // the line of a released version.
 var postgresVersions = map[int]string{
 	1: "664cb64af1c7a112 e0a6d8edc385aed5",
-	2: "76f340b4995806d8 9ed9006a33c6377e",
+	2: "c63fc5977cb1c70a 8f5474233cceaa5e",
 }
 
 // call returns a call of the module. Its inputs are separated by semicolons.

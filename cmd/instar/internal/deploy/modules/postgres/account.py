@@ -16,11 +16,15 @@ alter database app connection limit -1;
 commit;
 """
 
-# psql quotes the password, and no log gets it.
+# psql quotes the password. No log gets it, and no view that a role with pg_monitor can read.
 SET_PASSWORD = r"""
 set log_statement = none;
 set log_min_error_statement = panic;
 set log_min_duration_statement = -1;
+set log_min_duration_sample = -1;
+set log_transaction_sample_rate = 0;
+set track_activities = off;
+set pg_stat_statements.track = none;
 \getenv password APP_PASSWORD
 alter role app password :'password';
 """
