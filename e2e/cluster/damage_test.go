@@ -1,0 +1,257 @@
+package cluster
+
+import (
+	"flag"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/e2e/lib/harness"
+	"github.com/instarhq/instar/e2e/soak"
+	"github.com/instarhq/instar/sdk/kit/waittest"
+)
+
+var (
+	damageSeed  = flag.Uint64("damage-seed", 1, "chooses the damages of TestEveryDamageHasAWayOut")
+	damageCount = flag.Int("damage-count", 5, "the number of damages for each kind of node and top folder; 0: all")
+	damageMatch = flag.String("damage-match", "", "only damages such as 'cut store/state.db' that match this")
+)
+
+// withoutWayOut matches the damages, after the kind of node, for which instar names no command yet. The manual has
+// them among the limits. They run only with -damage-match.
+var withoutWayOut = regexp.MustCompile(strings.Join([]string{
+	`drivers/targets/.*/state/(.*\.json|format)$`, // the target stays unhealthy, and names the file
+	`^single older store$`,                        // the proxy has a newer route, and refuses that of the store
+	`deleted identity$`,                           // the hint needs a file from another machine
+}, "|"))
+
+// damage is one way to damage one path of a data directory. The path is a pattern, because some names are random.
+type damage struct{ way, path string }
+
+func (d damage) String() string { return d.way + " " + d.path }
+
+// randomName matches the names of instances, digests, and files of Raft's log.
+var randomName = regexp.MustCompile(`[^/]*(db-[a-z0-9]{8}|[0-9a-f]{12})[^/.]*`)
+
+// damagesOf lists each way to damage each file and folder. What a service has in its volume is its own affair.
+func damagesOf(t *testing.T, dataDir string) (all []damage) {
+	harness.FailOn(t, filepath.WalkDir(dataDir, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || path == dataDir {
+			return nil //nolint:nilerr // the daemon runs, and deletes files
+		}
+		path = randomName.ReplaceAllString(strings.TrimPrefix(path, dataDir+"/"), "*")
+		switch {
+		case path == "volumes":
+			return fs.SkipDir
+		case entry.IsDir():
+			all = append(all, damage{"deleted", path}, damage{"older", path})
+		case entry.Type().IsRegular():
+			all = append(all, damage{"deleted", path}, damage{"older", path}, damage{"cut", path}, damage{"zeroed", path})
+		}
+		return nil
+	}))
+	slices.SortFunc(all, func(a, b damage) int { return strings.Compare(a.String(), b.String()) })
+	return slices.Compact(all)
+}
+
+// inflict kills the daemon of n1, and damages its data directory. Its instances go on, unless the damage is to
+// their drivers.
+func (s *ledgerSite) inflict(d damage, prepare func()) {
+	n, old := s.nodes[0], filepath.Join(s.dir, "old")
+	if d.way == "older" {
+		harness.FailOn(s.T, n.Kill())
+		s.must(0, "rm -rf old; cp -a n1 old || test -d old") // the drivers change files meanwhile
+		s.heal()
+		s.must(0, "instar service restart db")
+	}
+	s.addRow()
+	prepare()
+	harness.FailOn(s.T, n.Kill())
+	if strings.HasPrefix(d.path, "drivers") { // a driver reads its files only when it starts
+		harness.FailOn(s.T, s.hosts.Vanish(s.Context(), 1))
+	}
+
+	paths, err := filepath.Glob(filepath.Join(n.DataDir(), d.path))
+	harness.FailOn(s.T, err)
+	for _, path := range paths {
+		if d.way == "deleted" || d.way == "older" {
+			harness.FailOn(s.T, os.RemoveAll(path))
+		} else {
+			spoil(s.T, path, d.way)
+		}
+
+		if former := old + strings.TrimPrefix(path, n.DataDir()); d.way == "older" && harness.Exists(former) {
+			harness.Execute(s.T, "cp", "-a", former, path)
+		}
+	}
+}
+
+// spoil cuts a file in the middle of its content, or overwrites the second third of that with zeros.
+func spoil(t *testing.T, path, way string) {
+	if info, err := os.Lstat(path); err != nil || !info.Mode().IsRegular() {
+		return
+	}
+	data, err := os.ReadFile(path)
+	harness.FailOn(t, err)
+
+	used := len(strings.TrimRight(string(data), "\x00")) // some files are allocated in advance
+	if way == "cut" {
+		data = data[:used/2]
+	} else {
+		clear(data[used/3 : used*2/3])
+	}
+
+	// A running program cannot be written to.
+	info, err := os.Stat(path)
+	harness.FailOn(t, err)
+	harness.FailOn(t, os.WriteFile(path+".spoilt", data, info.Mode()))
+	harness.FailOn(t, os.Rename(path+".spoilt", path))
+}
+
+// elect restarts leaders until n1 leads, or until it does not.
+func (s *ledgerSite) elect(isFirst bool) {
+	for {
+		var leader string
+		waittest.Until(s, "there is a leader", func() bool {
+			status, _ := s.nodes[0].API.ClusterStatus(s.Context()) // it is asked again
+			leader = status.Leader
+			return leader != ""
+		})
+		if (leader == "n1") == isFirst {
+			return
+		}
+		harness.FailOn(s.T, s.nodes[leader[1]-'1'].Restart(s.Context()))
+	}
+}
+
+// One file or folder of a node is damaged, and the operator types only what instard and the status advise. Then a
+// client finds all rows, the volume has never had two writers, all nodes have one root, and the status has no
+// problem.
+func TestEveryDamageHasAWayOut(t *testing.T) {
+	soak.Only(t)
+	for _, kind := range []struct {
+		name string
+		size int
+	}{{"single", 1}, {"leader", 3}, {"follower", 3}} {
+		t.Run(kind.name, func(t *testing.T) {
+			t.Parallel()
+			var todo []damage
+			for first := true; first || len(todo) > 0; first = false {
+				// One site takes one damage after the other. Only a failure needs a new one.
+				t.Run("site", func(t *testing.T) {
+					s := newLedgerSite(t, kind.size)
+					if first {
+						todo = chooseDamages(damagesOf(t, s.nodes[0].DataDir()), kind.name)
+					}
+					for len(todo) > 0 {
+						d := todo[0]
+						todo = todo[1:]
+						t.Log("damage:", d)
+						s.inflict(d, func() {
+							if kind.size > 1 {
+								s.elect(kind.name == "leader")
+							}
+						})
+						s.heal()
+					}
+				})
+			}
+		})
+	}
+}
+
+func chooseDamages(all []damage, kind string) []damage {
+	pattern := regexp.MustCompile(*damageMatch)
+	all = slices.DeleteFunc(all, func(d damage) bool {
+		isKnown := *damageMatch == "" && withoutWayOut.MatchString(kind+" "+d.String())
+		return isKnown || !pattern.MatchString(d.String())
+	})
+	random := rand.New(rand.NewPCG(*damageSeed, uint64(len(kind)+int(kind[0]))))
+	random.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	if *damageCount == 0 {
+		return all
+	}
+
+	// Most files are those of drivers, so each folder at the top gets its own share.
+	taken := map[string]int{}
+	return slices.DeleteFunc(all, func(d damage) bool {
+		folder, _, isInFolder := strings.Cut(d.path, "/")
+		if !isInFolder {
+			folder = "."
+		}
+		taken[folder]++
+		return taken[folder] > *damageCount
+	})
+}
+
+// A standalone node without its store founds no second cluster, whose first apply would start a second writer.
+func TestLostStore(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	s := newLedgerSite(t, 1)
+	for _, snapshot := range []string{"before.instar", ""} {
+		s.snapshot = snapshot
+		if snapshot != "" {
+			s.must(0, "instar snapshot save "+snapshot)
+		}
+		s.inflict(damage{"deleted", "store"}, func() {})
+		if err := s.nodes[0].Start(t.Context()); err == nil {
+			t.Fatal("instard has started without its store")
+		}
+		s.heal()
+	}
+}
+
+// n3 is off while a token is revoked. n2 returns with an old disk, and continues with n3. Then n1 returns.
+func TestForkedVoterComesBackWithItsVolume(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	s := newLedgerSite(t, 3)
+	n1, n2, n3 := s.nodes[0], s.nodes[1], s.nodes[2]
+	s.must(0, "instar token create former -role admin -q >token")
+	const asFormer = "INSTAR_TOKEN_FILE=token instar whoami"
+	waittest.For(t, "all nodes have the token", func() error { return s.checkWell(0) })
+
+	harness.FailOn(t, n3.Kill())
+	harness.FailOn(t, n2.Kill())
+	s.must(1, "cp -a n2/store old")
+	harness.FailOn(t, n2.Start(t.Context()))
+	s.must(0, "instar token revoke token:former")
+	harness.FailOn(t, n1.Stop(t.Context())) // after a kill, it might not know that its last entry was committed
+	harness.FailOn(t, n2.Kill())
+
+	s.must(1, "rm -r n2/store; mv old n2/store")
+	harness.FailOn(t, n2.StartAgain(t.Context()))
+	harness.FailOn(t, n3.Start(t.Context()))
+	harness.FailOn(t, n2.AwaitReady(t.Context()))
+	s.must(2, asFormer)
+
+	_ = n1.StartAgain(t.Context()) // it may end before it answers
+	waittest.Until(t, "n1 has stopped", func() bool { return !n1.Running() })
+	var forked core.Risk
+	waittest.For(t, "the status names n1", func() error {
+		status, err := n3.API.Status(t.Context())
+		i := slices.IndexFunc(status.Risks, func(r core.Risk) bool { return r.Code == core.ProblemLogForked })
+		if i < 0 {
+			return fmt.Errorf("%+v, %w", status.Risks, err)
+		}
+		forked = status.Risks[i]
+		return nil
+	})
+	t.Logf("%s\n%s", forked.Message, forked.Hint)
+
+	s.follow(2, forked.Hint)
+	s.heal()
+	for at := range s.nodes {
+		if out, err := s.try(at, asFormer); err == nil {
+			t.Errorf("n%d admits the revoked token:\n%s", at+1, out)
+		}
+	}
+}
