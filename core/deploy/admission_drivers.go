@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -164,11 +165,11 @@ func checkSticky(r state.Reader, p *proposal) error {
 	return nil
 }
 
-// checkFilters refuses routes with a setting that their traffic driver lacks.
+// checkFilters refuses routes whose traffic driver is missing, or lacks one of their settings.
 func checkFilters(r state.Reader, p *proposal) error {
 	for s := range p.changes {
 		svc, _ := state.Services.Get(r, s.name)
-		err := checkRouteNeeds(r, s.spec.Routes, svc.Maintenance)
+		err := cmp.Or(support.CheckRouteDrivers(r, s.spec.Routes), checkRouteNeeds(r, s.spec.Routes, svc.Maintenance))
 		if err != nil && s.action != core.ActionScale {
 			return err
 		}

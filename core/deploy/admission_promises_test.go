@@ -111,3 +111,26 @@ func TestTableOfComputeDrivers(t *testing.T) {
 		}
 	}
 }
+
+func TestNewRouteNeedsItsTrafficDriver(t *testing.T) {
+	links := core.Target{Kind: core.DriverTraffic, Driver: core.LinkDriver, Name: core.LinkTarget}
+	edge := core.Target{Kind: core.DriverTraffic, Driver: "acme", Name: "edge"}
+	for _, c := range []struct {
+		driver    string
+		targets   []core.Target
+		isRefused bool
+	}{
+		{"proxy", []core.Target{links, edge}, true},
+		{"acme", []core.Target{links, edge}, false},
+		{"acme", []core.Target{links}, false}, // its node may still join
+	} {
+		s := proposeSpec("new", core.Spec{Routes: []core.RouteSpec{{Name: "new", Driver: c.driver}}})
+		served(t).write(t, func(tx *state.Tx) {
+			state.Nodes.Put(tx, "n1", core.Node{Format: 1, Name: "n1", Targets: c.targets})
+			err := checkFilters(tx, &proposal{kind: kindApply, services: []proposed{s}})
+			if (err != nil) != c.isRefused || c.isRefused && !strings.Contains(err.Error(), "only acme") {
+				t.Errorf("%+v: %v", c, err)
+			}
+		})
+	}
+}
