@@ -157,6 +157,12 @@ func restores(c *claim) {
 			from = word
 		}
 	}
+
+	// A backup or snapshot that was made on a hint has no name in the history, so it may be of any moment.
+	if data.saved[from] == nil {
+		c.replaces(data, data.ever)
+		return
+	}
 	c.replaces(data, data.saved[from])
 }
 

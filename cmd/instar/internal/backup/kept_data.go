@@ -33,12 +33,12 @@ func (u commands) sayNotRestored(c *cli.Context, api *client.Client) {
 
 		advice := cmp.Or(data.Advice(), "no snapshot or backup that this cluster lists has it")
 		if own := data.Places[0]; own.Trouble != "" {
-			report.Warn("volume %s is not restored, and %s. After the approval, if that node is lost and removed: %s",
-				v.ID(), own.Trouble, advice)
+			report.Warn("volume %s is not restored, and %s. After `instar recovery approve`, if that node is lost and "+
+				"removed: %s", v.ID(), own.Trouble, advice)
 			continue
 		}
 		report.Warn("volume %s is not restored: it has what is on node %s now, which may be newer than the state. "+
-			"After the approval, if its data is missing: %s", v.ID(), v.Node, advice)
+			"After `instar recovery approve`, if its data is missing: %s", v.ID(), v.Node, advice)
 	}
 }
 
