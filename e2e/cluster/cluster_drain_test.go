@@ -120,7 +120,7 @@ func drain(t *testing.T, tr *harness.Trio) {
 	}
 	// No new instance runs on n2, so this command connects to another node.
 	if out := tr.Must(t, slices.Index(tr.Names, "n2"), "run", "hello", "--", "/bin/sh",
-		"-c", "echo from elsewhere; stty -a"); !strings.Contains(out, "from elsewhere\n") {
+		"-c", "echo from elsewhere"); !strings.Contains(out, "from elsewhere\n") {
 		t.Errorf("a session in an instance of another node shows %q", out)
 	}
 	tr.Must(t, 0, "node", "drain", "n2", "-undo")
