@@ -138,7 +138,7 @@ func (e *Engine) Build(ctx context.Context, j *Job, inputs core.Digest, say func
 		command = append(command, "--label", inputsLabel+"="+string(inputs))
 	}
 
-	folder, remove := e.renameContext(j)
+	folder, remove := e.renameContext(j, say)
 	defer remove()
 
 	cmd := exec.CommandContext(ctx, e.Program, slices.Concat(command, e.flags, secrets.flags, e.args(j, folder))...)
@@ -173,14 +173,19 @@ func (e *Engine) Build(ctx context.Context, j *Job, inputs core.Digest, say func
 // renameContext returns a link to the context, with a name that no build has used. BuildKit keeps a copy of each
 // context by its name, and would not read a file again whose size and date are the same. Layers are cached by content,
 // so they are still reused.
-func (e *Engine) renameContext(j *Job) (folder string, remove func()) {
+func (e *Engine) renameContext(j *Job, say func(string)) (folder string, remove func()) {
 	if !e.hasBuildKit() || spec.IsRemoteContext(j.Context) {
 		return j.Context, func() {}
 	}
 
 	link := filepath.Join(os.TempDir(), "instar-context-"+strings.ToLower(rand.Text()))
 	target, err := filepath.Abs(j.Context)
-	if err != nil || os.Symlink(target, link) != nil { // Windows lets only some users make a link
+	if err == nil {
+		err = os.Symlink(target, link) // Windows lets only some users make a link
+	}
+	if err != nil {
+		say(fmt.Sprintf("warning: BuildKit may miss an edit that keeps the size and the date of a file, because no link "+
+			"to the context can be made: %v. Give each edited file a new date", err))
 		return j.Context, func() {}
 	}
 	return link, func() { _ = os.Remove(link) } // a link that stays does no harm
