@@ -16,7 +16,7 @@ const Enough = 20
 // IsJudged reports whether the requests at a route say something about the revision with this spec.
 func IsJudged(spec *core.Spec, route *core.RouteSpec) bool {
 	if route.Link == nil {
-		return !spec.IsDirectRoute(route) // the kernel passes those connections on, and nobody sees their answers
+		return !spec.IsDirectRoute(route) // the kernel passes those connections on, and no proxy sees their answers
 	}
 
 	// The members of an ensemble call each other also while they start and stop, and expect failures.

@@ -30,7 +30,7 @@ type Loop struct {
 	Writes []core.Kind
 	// DuringRecovery lets the loop run while a restored cluster waits for the approval of its recovery.
 	DuringRecovery bool
-	// ActsOutside says that the loop changes something, or tells somebody, outside of the cluster. It does not run while
+	// ActsOutside says that the loop writes or sends to a place outside of the cluster. It does not run while
 	// state.IsIsolated.
 	ActsOutside bool
 

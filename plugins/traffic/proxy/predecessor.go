@@ -148,7 +148,7 @@ func finalCounters(o sdk.Observation) sdk.Observation {
 	return left
 }
 
-// finalOutcomes counts the requests that waited at the last observation as cancelled. Nobody knows how they ended.
+// finalOutcomes counts the requests that waited at the last observation as cancelled. Their real end is unknown.
 func finalOutcomes(last *sdk.Outcomes) *sdk.Outcomes {
 	if last == nil {
 		return nil
