@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -123,12 +124,26 @@ func drain(t *testing.T, tr *harness.Trio) {
 		"-c", "echo from elsewhere"); !strings.Contains(out, "from elsewhere\n") {
 		t.Errorf("a session in an instance of another node shows %q", out)
 	}
+	wantTerminal(t, tr.Nodes[slices.Index(tr.Names, "n2")].API)
 	tr.Must(t, 0, "node", "drain", "n2", "-undo")
 	tr.Apply(t, 0, "hello", 4)
 	if now := tr.Settled(t, 1, 4); !on(now, "n2") {
 		t.Errorf("nothing is on n2, which takes instances again: %v", now)
 	}
 	shoppers.Leave(t)
+}
+
+// wantTerminal opens a session through the API, because the client of a test has pipes, and so asks for no terminal.
+func wantTerminal(t *testing.T, api *client.Client) {
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	defer cancel()
+	run, err := api.OpenSession(ctx, client.Write{}, "hello", []string{"/bin/sh", "-c", "stty -a && echo a terminal"})
+	harness.FailOn(t, err)
+	shown, err := api.SessionOutput(ctx, &run, core.TerminalInput{Rows: 33, Columns: 101})
+	harness.FailOn(t, err)
+	if text, err := io.ReadAll(shown); err != nil || !strings.Contains(string(text), "a terminal\r\n") {
+		t.Errorf("a terminal in an instance of another node shows %q, %v", text, err)
+	}
 }
 
 func on(instances map[string]string, node string) bool {
