@@ -275,6 +275,10 @@ func declaration(text string, body *hclsyntax.Body) string {
 		if !has["port"] {
 			around += "port \"http\" {}\n"
 		}
+		// The reader's service has this route. An excerpt that repeats it beside other blocks cannot be pasted there.
+		if slices.ContainsFunc(body.Blocks, func(b *hclsyntax.Block) bool { return b.Type != "route" }) {
+			around += "route \"shop\" {\n listen = \":8080\"\n}\n"
+		}
 		text = around + text + "}\n"
 	}
 	for _, m := range variables.FindAllStringSubmatch(text, -1) {

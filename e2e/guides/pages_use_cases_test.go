@@ -75,7 +75,6 @@ func TestPagesOfTheUseCases(t *testing.T) {
 	l.MustContain(l.do("curl -fsS 127.0.0.1:8080/api/products && echo"), "Enamel mug")
 
 	scale, commands := l.open("services/scaling.md")
-	service = regexp.MustCompile(`route .*`).ReplaceAllString(service, "") // the excerpt repeats it
 	l.apply(strings.Replace(service, "count = 3", scale, 1))
 	l.Await("the load has added instances", func() bool {
 		l.do("curl -fsS --rate 200/s '127.0.0.1:8080/api/products?[1-500]' >/dev/null")
