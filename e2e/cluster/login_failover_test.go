@@ -188,12 +188,15 @@ func TestLoginOutlivesItsNode(t *testing.T) {
 	waittest.For(t, "the port is forwarded again", o.askForwarded)
 	t.Logf("the port is forwarded again after %s", time.Since(lost))
 	o.write("go", "")
-	if err := apply.Wait(); err != nil {
+	if err := apply.Wait(); err != nil || !strings.Contains(o.read("apply.out"), "revision 1 serves") {
 		t.Fatalf("apply: %v\n%s", err, o.read("apply.out"))
 	}
-	if late, err := o.Nodes[2].API.Service(t.Context(), "late", 0); err != nil || late.Service.Active != 1 {
-		t.Errorf("%+v, %v", late.Service, err)
-	}
+
+	// The client has followed n2. If n3 is the follower, it learns of the last commit a moment later.
+	waittest.Until(t, "n3 knows that the revision serves", func() bool {
+		late, err := o.Nodes[2].API.Service(t.Context(), "late", 0)
+		return err == nil && late.Service.Active == 1
+	})
 	o.wantUnbrokenOutput()
 
 	o.run("instar status", 0, "late")

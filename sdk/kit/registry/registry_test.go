@@ -105,17 +105,18 @@ func TestAnswersBecomeErrors(t *testing.T) {
 }
 
 func TestPagesShareATokenAndOutlastALimit(t *testing.T) {
+	const realm = "192.0.2.1" // the library would look up a name in the real DNS
 	synctest.Test(t, func(t *testing.T) {
 		tokens, opens := 0, time.Now().Add(4*time.Second)
 		tags, err := open(t, func(w http.ResponseWriter, r *http.Request) {
 			_, password, _ := r.BasicAuth()
 			switch {
-			case r.URL.Host == "auth.example" && password == "sesame":
+			case r.URL.Host == realm && password == "sesame":
 				tokens++
 				fmt.Fprint(w, `{"token": "good"}`)
 			case r.Header.Get("Authorization") != "Bearer good":
 				w.Header().Set("WWW-Authenticate",
-					`Bearer realm="https://auth.example/token",service="hub",scope="repository:library/web:pull"`)
+					`Bearer realm="https://`+realm+`/token",service="hub",scope="repository:library/web:pull"`)
 				w.WriteHeader(http.StatusUnauthorized)
 			case r.FormValue("last") == "":
 				w.Header().Set("Link", `</v2/library/web/tags/list?n=2&last=2>; rel="next"`)

@@ -189,6 +189,11 @@ func TestCommandRestartsTheMachine(t *testing.T) {
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil { // as a shutdown does
 		t.Fatal(err)
 	}
+	waittest.Until(t, "nothing of the first boot runs", func() bool {
+		runs, err := isLocked(filepath.Join(n.dir, "p1"))
+		return err == nil && !runs
+	})
+
 	if err := os.WriteFile(filepath.Join(n.root, "proc/sys/kernel/random/boot_id"), []byte("second\n"),
 		0o600); err != nil {
 		t.Fatal(err)
