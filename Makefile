@@ -16,7 +16,7 @@ GOBENCH  = CGO_ENABLED=0 $(SCRATCH) $(GO) test -trimpath -run '^$$'
 TOUR     = $(addprefix ./cmd/,instard instar instar-compute-process instar-traffic-proxy instar-traffic-relay)
 
 .DEFAULT_GOAL := build
-.PHONY: help build scanner programs shop tour demo demo-disaster demo-patching test test-changed soak lint proto proto-released screenshots generate chaos simulate dist site release-snapshot package require-sdk tidy clean bench-fleet bench-haproxy bench-metrics bench-policy benchmarks-short
+.PHONY: help build scanner programs shop tour demo demo-disaster demo-patching test test-changed test-repeated soak lint proto proto-released screenshots generate chaos simulate dist site release-snapshot package require-sdk tidy clean bench-fleet bench-haproxy bench-metrics bench-policy benchmarks-short
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z%-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -65,10 +65,13 @@ test: ## the short tests; installs what they need. RACE=1: with the race detecto
 test-changed: ## long tests, first those of what has changed since the last release; begins none after BUDGET=20m; LIST=1 only prints their order
 	$(SCRATCH) .ci/soak long -changed -budget $(or $(BUDGET),20m) $(if $(LIST),-list)
 
+test-repeated: ## looks for short tests that fail by chance, in the folders that have changed since the last release; PART=FOLDER; ROUNDS=20; BUDGET=1h
+	$(SCRATCH) .ci/soak long -repeat $(or $(ROUNDS),20) -budget $(or $(BUDGET),0) $(PART)
+
 test-%: ## stories, upgrade or modules: what CI runs beside make test and make lint; host: the package on machines with systemd; debian: with the programs of Debian 13
 	$(SCRATCH) .ci/soak $*
 
-soak: ## the long tests that have not passed on this commit; PART=NAME: a part or a test; BUDGET=1h; LIST=1; FULL=1: all tests, with the race detector
+soak: ## the long tests that have not passed with their present inputs; PART=NAME: a part or a test; BUDGET=1h; LIST=1; FULL=1: all tests, with the race detector
 	$(SCRATCH) .ci/soak $(if $(FULL),full,long -budget $(or $(BUDGET),0) $(if $(LIST),-list) $(PART))
 
 lint: ## the linters, apidiff and tsc over sources and configuration; ALL=1: also the modules that have not changed

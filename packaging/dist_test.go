@@ -24,7 +24,7 @@ const (
 		echo "deb [signed-by=$PWD/../www/instar.asc] $INSTAR_RELEASES/releases ./" >etc/apt/sources.list
 		echo "Dir \"$PWD\"; APT::Sandbox::User root; APT::Architectures { amd64; arm64; };
 			Acquire::http::Proxy DIRECT;" >apt.conf
-		export APT_CONFIG=$PWD/apt.conf
+		export APT_CONFIG=$PWD/apt.conf PATH=${PATH#"${INSTAR_TEST_ONLINE:-}:"} # in the network of the test
 		`
 	withDnf = `rm -rf dnf; install() { dnf -qy --installroot "$PWD/dnf/$1" --releasever 1 --forcearch "$1" \
 		--setopt "reposdir=$PWD/www" --setopt tsflags=noscripts install instar; }

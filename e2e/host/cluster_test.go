@@ -14,6 +14,7 @@ import (
 // Then it leaves the cluster.
 func TestLeaderPowersOff(t *testing.T) {
 	soak.Only(t, soak.Host)
+	soak.Alone(t, "its machines need all processors")
 	t.Parallel()
 	servers := newCluster(t)
 	i := slices.IndexFunc(servers, func(s *server) bool { return s.status().Leader == s.Name() })

@@ -55,6 +55,7 @@ const idleService = `service "idle" {
 // Clients call all machines meanwhile, and no request fails. It runs alone, because a trial has a time limit.
 func TestConfiguringACluster(t *testing.T) {
 	soak.Only(t, soak.Host)
+	soak.Alone(t, "its machines need all processors")
 	servers := newServers(t, host.Debian13, 3)
 	l, first := newLaptop(servers), servers[0]
 	l.generateDriver(first.repository)
@@ -125,6 +126,7 @@ func TestConfiguringACluster(t *testing.T) {
 // TestReplacingAConfiguredMachine configures a cluster while a machine is dead, and adds a new one with the directory.
 func TestReplacingAConfiguredMachine(t *testing.T) {
 	soak.Only(t, soak.Host)
+	soak.Alone(t, "its machines need all processors")
 	t.Parallel()
 	servers := newServers(t, host.Debian13, 3)
 	l, last := newLaptop(servers), servers[2]

@@ -17,6 +17,7 @@ import (
 // fourth machine stores the backups, and then becomes the new site. Four machines need two cores, so it runs alone.
 func TestDataOutlastsItsMachines(t *testing.T) {
 	soak.Only(t, soak.Host)
+	soak.Alone(t, "its machines need all processors")
 	servers := newServers(t, host.Debian13, 4)
 	site, spare := servers[:3], servers[3]
 	bootBare(servers...)

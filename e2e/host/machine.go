@@ -29,7 +29,8 @@ type Machine struct {
 	root   *os.File      // the root disk
 	off    chan struct{} // is closed while the kernel does not run
 
-	processor int // of the real machine
+	processor int      // of the real machine
+	place     *os.File // on that processor
 }
 
 // New prepares a machine that is switched off. It keeps its files in the new folder dir, whose path must be short
@@ -43,15 +44,15 @@ func New(ctx context.Context, l *lab.Lab, number int, image Image, dir string) (
 	if err := m.addCard(ctx, m.Address()); err != nil {
 		return nil, err
 	}
-	processor, err := nextProcessor()
-	if err != nil {
-		return nil, err
-	}
 	root, err := image.copyRoot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	m.root, m.processor = root, processor
+	m.root = root
+	m.processor, m.place, err = takeProcessor()
+	if err != nil {
+		return nil, err
+	}
 	return m, run(ctx, "mkfs.ext4", "-q", m.file("data.img"), "1G")
 }
 

@@ -30,6 +30,7 @@ ExecStart=true
 // after the instances.
 func TestMaintenanceOfAMachine(t *testing.T) {
 	soak.Only(t, soak.Host)
+	soak.Alone(t, "its machines need all processors")
 	t.Parallel()
 	servers := newCluster(t)
 	s := servers[1]

@@ -25,6 +25,7 @@ type room struct {
 // their output with the pages. Then it pulls the plugs of the machines that have the login and the address.
 func TestProduction(t *testing.T) {
 	soak.Only(t, soak.Host)
+	soak.Alone(t, "its machines need all processors")
 	t.Parallel()
 	r := newRoom(t)
 	first := r.servers[0]

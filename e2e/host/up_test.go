@@ -14,6 +14,7 @@ import (
 // TestFromBareMachines sets up three bare machines against obstacles and interruptions, and pulls each plug.
 func TestFromBareMachines(t *testing.T) {
 	soak.Only(t, soak.Host)
+	soak.Alone(t, "its machines need all processors")
 	t.Parallel()
 	servers := newServers(t, host.Debian13, 3)
 	bootBare(servers...)
@@ -143,6 +144,7 @@ cd /root/tree && cp -al --parents etc usr/bin usr/lib %{buildroot}
 // TestAddingAMachine adds and upgrades a machine with rpm, which the laptop reaches only through a jump host.
 func TestAddingAMachine(t *testing.T) {
 	soak.Only(t, soak.Host)
+	soak.Alone(t, "its machines need all processors")
 	t.Parallel()
 	servers := newServers(t, host.Debian13, 2)
 	bootBare(servers...)

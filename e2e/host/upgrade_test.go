@@ -19,6 +19,7 @@ const unconfigured = "717ae884"
 // whose instard does not start, with one whose proxy does not, and with this version. No request fails.
 func TestUpgradeOfACluster(t *testing.T) {
 	soak.Only(t, soak.Host)
+	soak.Alone(t, "its machines need all processors")
 	t.Parallel()
 	servers := newServers(t, host.Debian13, 3)
 	released, err := host.ReleasedPackage(t.Context(), servers[0].repository, unconfigured)
@@ -78,6 +79,7 @@ func TestUpgradeOfACluster(t *testing.T) {
 // them. No request fails.
 func TestUpgradeFromTheLastRelease(t *testing.T) {
 	soak.Only(t, soak.Host)
+	soak.Alone(t, "its machines need all processors")
 	t.Parallel()
 	servers := newServers(t, host.Debian13, 3)
 	first := servers[0]

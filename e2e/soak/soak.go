@@ -39,6 +39,12 @@ func Only(t testing.TB, _ ...Mark) {
 // Again marks a test that `make test` runs in short, and `make soak` at full length.
 func Again(testing.TB, ...Mark) {}
 
+// Alone marks a long test beside which no other one may run, and says why.
+func Alone(t testing.TB, why string) {
+	t.Helper()
+	t.Log("it runs alone:", why)
+}
+
 // Slow marks a test outside of the subjects of e2e that `make test` has no time for. `make test RACE=1` runs it, for
 // every change.
 func Slow(t testing.TB) {

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/instarhq/instar/e2e/lib/need"
 	"github.com/instarhq/instar/e2e/lib/node"
 	"github.com/instarhq/instar/e2e/soak"
 )
@@ -63,8 +64,7 @@ func buildAndRun(m *testing.M) (err error) {
 		return err
 	}
 
-	// The runner of the long tests starts a process for each test, and decides itself what runs side by side.
-	if os.Getenv("INSTAR_TEST_SCHEDULED") != "" {
+	if need.IsScheduled() {
 		if err := unix.Flock(int(turn.Fd()), unix.LOCK_UN); err != nil {
 			return err
 		}

@@ -22,6 +22,10 @@ var holders sync.Map
 // before a time limit begins. It returns at once if the test, or a test above it, has a processor.
 func Processor(t testing.TB) {
 	t.Helper()
+	if IsScheduled() {
+		return
+	}
+
 	for name, isBelow := t.Name(), true; isBelow; name, isBelow = parent(name) {
 		if _, has := holders.Load(name); has {
 			return
@@ -37,6 +41,10 @@ func Processor(t testing.TB) {
 		_ = lock.Close()
 	})
 }
+
+// IsScheduled reports whether the runner of the long tests has started this process. It starts one for each test, and
+// alone decides what runs side by side.
+func IsScheduled() bool { return os.Getenv("INSTAR_TEST_SCHEDULED") != "" }
 
 // parent returns the name of the test above a subtest.
 func parent(name string) (string, bool) {

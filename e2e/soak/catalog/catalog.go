@@ -24,11 +24,11 @@ const (
 
 // Test is a function that `go test` runs.
 type Test struct {
-	Name       string
-	File       string // with the folder
-	Kind       Kind
-	IsShort    bool // `make test` runs at least some of it
-	IsParallel bool // it calls t.Parallel itself
+	Name    string
+	File    string // with the folder
+	Kind    Kind
+	IsShort bool // `make test` runs at least some of it
+	IsAlone bool // it has the mark soak.Alone
 }
 
 // Read returns the tests of a folder, in the order of their files.
@@ -62,7 +62,7 @@ func readFile(path string) ([]Test, error) {
 			continue
 		}
 
-		test := Test{Name: function.Name.Name, File: path, IsParallel: isParallel(function)}
+		test := Test{Name: function.Name.Name, File: path, IsAlone: isAlone(function)}
 		test.Kind, test.IsShort = markOf(function)
 		if isTest(function) {
 			tests = append(tests, test)
@@ -83,10 +83,10 @@ func isTest(function *ast.FuncDecl) bool {
 	return strings.HasPrefix(name, "Test") || strings.HasPrefix(name, "Fuzz") || strings.HasPrefix(name, "Example")
 }
 
-func isParallel(function *ast.FuncDecl) bool {
+func isAlone(function *ast.FuncDecl) bool {
 	return slices.ContainsFunc(function.Body.List, func(statement ast.Stmt) bool {
 		call := callOf(statement)
-		return call != nil && memberOf("t", call.Fun) == "Parallel"
+		return call != nil && memberOf("soak", call.Fun) == "Alone"
 	})
 }
 

@@ -1,12 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"syscall"
@@ -17,24 +19,28 @@ import (
 
 // result is the end of one attempt at a job.
 type result struct {
-	err    error
-	output string
-	took   time.Duration // without compiling the test
+	err       error
+	output    string
+	took      time.Duration // without compiling the test
+	processor time.Duration // that the job and all its descendants have used
 }
 
 // executor runs jobs as processes.
 type executor struct {
-	dir string // for the test programs
+	dir   string // for the test programs
+	apart string // the script that gives a test a network of its own
 
 	mu    sync.Mutex // Go does not share the work of builds that run at once
 	built map[string]bool
 }
 
-func newExecutor(dir string) *executor { return &executor{dir: dir, built: map[string]bool{}} }
+func newExecutor(dir, apart string) *executor {
+	return &executor{dir: dir, apart: apart, built: map[string]bool{}}
+}
 
 func (e *executor) execute(ctx context.Context, j job) result {
 	if j.isStep() {
-		return runProcess(exec.CommandContext(ctx, ".ci/soak", j.folder))
+		return runProcess(adopting(ctx, ".ci/soak", j.folder))
 	}
 
 	program, built := e.build(ctx, j)
@@ -46,22 +52,45 @@ func (e *executor) execute(ctx context.Context, j job) result {
 	if j.takesHours {
 		limit = 80 * time.Minute
 	}
-	cmd := exec.CommandContext(ctx, program, "-test.v", "-test.run=^"+j.test.Name+"$", "-test.timeout="+limit.String())
+	name := cmp.Or(j.test.Name, `\w+`)
+	cmd := adopting(ctx, e.apart, program, "-test.v", "-test.run=^"+name+"$", "-test.timeout="+limit.String())
 	cmd.Dir = j.folder
-	cmd.Env = append(cmd.Environ(), "INSTAR_TEST_SCHEDULED=1") // subjects take no turns
+	cmd.Env = append(cmd.Env, "INSTAR_TEST_SCHEDULED=1") // see need.IsScheduled
 	if !j.isAlone {
 		cmd.Args = append(cmd.Args, "-test.parallel=2")
 	}
 	if j.test.Kind == catalog.Raced {
 		cmd.Env = append(cmd.Env, "INSTAR_TEST_BIN=") // the harness builds the programs with the race detector
 	}
+	if j.round > 0 {
+		cmd.Args = append(cmd.Args, "-test.short", "-test.shuffle=on", "-test.v=false")
+		cmd.Env = append(cmd.Env, pausesVariable+"=1")
+		return runProcess(cmd)
+	}
+	if j.suite != "" {
+		folder, unpacked := e.unpack(ctx, j.suite)
+		if unpacked.err != nil {
+			return unpacked
+		}
+		cmd.Env = append(cmd.Env, "PATH="+folder+":"+os.Getenv("PATH"))
+	}
 
 	// A test that is skipped, or excluded by a build constraint, exits with 0, too.
 	r := runProcess(cmd)
-	if r.err == nil && !strings.Contains(r.output, "--- PASS: "+j.test.Name+" (") {
+	if r.err == nil && !regexp.MustCompile(`--- PASS: `+name+` \(`).MatchString(r.output) {
 		r.err = errSkipped
 	}
 	return r
+}
+
+// unpack returns the folder with the programs of a suite of Debian, which it names in the last line of its output.
+func (e *executor) unpack(ctx context.Context, suite string) (folder string, r result) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+
+	r = runProcess(exec.CommandContext(ctx, ".ci/debian", suite))
+	lines := strings.Split(strings.TrimSpace(r.output), "\n")
+	return lines[len(lines)-1], r
 }
 
 var errSkipped = errors.New("skipped")
@@ -97,5 +126,10 @@ func runProcess(cmd *exec.Cmd) result {
 	if errors.Is(err, exec.ErrWaitDelay) {
 		err = nil
 	}
-	return result{err: err, output: string(output), took: time.Since(began)}
+
+	r := result{err: err, output: string(output), took: time.Since(began)}
+	if cmd.ProcessState != nil {
+		r.processor = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+	}
+	return r
 }

@@ -1,85 +1,139 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/instarhq/instar/e2e/soak/catalog"
 	"github.com/instarhq/instar/sdk/kit/durable"
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
-// ledger remembers on which version each job has passed last. It is written after each job, so a run can be killed.
+// dearest is the number of jobs that the costs name.
+const dearest = 20
+
+// ledger remembers with which inputs each job has passed last, and what it has cost. It is written after each job, so a
+// run can be killed.
 type ledger struct {
-	path    string
-	version string // that is tested now
-	entries map[string]entry
+	path string
+	keys map[string]string // of the inputs that each job has now
+
+	Jobs    map[string]entry `json:"jobs"`
+	Seconds int              `json:"seconds"` // of all sittings
 }
 
 type entry struct {
-	PassedOn string    `json:"passed_on,omitempty"`
-	Seconds  int       `json:"seconds,omitempty"` // of that pass
-	Tried    time.Time `json:"tried"`
+	PassedWith string    `json:"passed_with,omitempty"` // a key
+	Seconds    int       `json:"seconds,omitempty"`     // of that pass
+	Processor  int       `json:"processor_seconds,omitempty"`
+	Failures   int       `json:"failures,omitempty"` // of all attempts
+	Tried      time.Time `json:"tried"`
 }
 
-func openLedger(path, version string) (*ledger, error) {
+func openLedger(path string, keys map[string]string) (*ledger, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, err
 	}
 
-	l := &ledger{path: path, version: version, entries: map[string]entry{}}
-	if err := durable.ReadJSON(path, &l.entries); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	l := &ledger{path: path, keys: keys, Jobs: map[string]entry{}}
+	if err := durable.ReadJSON(path, l); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("reading %s: %w; remove it to begin again", path, err)
 	}
 	return l, nil
 }
 
 func (l *ledger) record(j job, r result) error {
-	e := l.entries[j.String()]
+	e := l.Jobs[j.String()]
 	e.Tried = time.Now().UTC()
 	if r.err == nil {
-		e.PassedOn, e.Seconds = l.version, int(r.took.Seconds())
+		e.PassedWith = l.keys[j.String()]
+		e.Seconds, e.Processor = int(r.took.Seconds()), int(r.processor.Seconds())
+	} else if !errors.Is(r.err, errSkipped) {
+		e.Failures++
 	}
 
-	l.entries[j.String()] = e
-	return durable.WriteJSON(l.path, l.entries)
+	l.Jobs[j.String()] = e
+	return durable.WriteJSON(l.path, l)
 }
 
-// owed returns the jobs that have not passed on this version. Those whose last attempt is oldest come first, so one
-// that keeps failing does not hold up the others.
+func (l *ledger) recordSitting(took time.Duration) error {
+	l.Seconds += int(took.Seconds())
+	return durable.WriteJSON(l.path, l)
+}
+
+// owed returns the jobs that have not passed with their present inputs. Those whose last attempt is oldest come first,
+// so one that keeps failing does not hold up the others.
 func (l *ledger) owed(jobs []job) []job {
-	owed := slices.DeleteFunc(slices.Clone(jobs), func(j job) bool { return l.entries[j.String()].PassedOn == l.version })
+	owed := slices.DeleteFunc(slices.Clone(jobs), func(j job) bool {
+		return l.Jobs[j.String()].PassedWith == l.keys[j.String()]
+	})
 	slices.SortStableFunc(owed, func(a, b job) int {
-		return l.entries[a.String()].Tried.Compare(l.entries[b.String()].Tried)
+		return l.Jobs[a.String()].Tried.Compare(l.Jobs[b.String()].Tried)
 	})
 	return owed
 }
 
+// sortLongestFirst lets the short jobs fill the gaps at the end of a run. A step or a test of hosts that has never
+// passed counts as the longest.
+func (l *ledger) sortLongestFirst(jobs []job) {
+	length := func(j job) int {
+		e := l.Jobs[j.String()]
+		if e.PassedWith == "" && (j.isStep() || j.test.Kind == catalog.Host) {
+			return math.MaxInt
+		}
+		return e.Seconds
+	}
+	slices.SortStableFunc(jobs, func(a, b job) int { return cmp.Compare(length(b), length(a)) })
+}
+
+// printCosts prints the jobs that need the processors longest, and the sums.
+func (l *ledger) printCosts(out io.Writer, jobs []job) {
+	jobs = slices.Clone(jobs)
+	slices.SortStableFunc(jobs, func(a, b job) int {
+		return cmp.Compare(l.Jobs[b.String()].Processor, l.Jobs[a.String()].Processor)
+	})
+
+	var sum entry
+	fmt.Fprintln(out, "processor      time  the dearest jobs")
+	for i, j := range jobs {
+		e := l.Jobs[j.String()]
+		sum.Seconds += e.Seconds
+		sum.Processor += e.Processor
+		sum.Failures += e.Failures
+		if i < dearest {
+			fmt.Fprintf(out, "%7d s %7d s  %s\n", e.Processor, e.Seconds, j)
+		}
+	}
+	fmt.Fprintf(out, "%7d s %7d s  all that have passed\n", sum.Processor, sum.Seconds)
+	fmt.Fprintf(out, "All sittings of this ledger took %s. Failed attempts: %d.\n",
+		time.Duration(l.Seconds)*time.Second, sum.Failures)
+}
+
 // printOwed prints a line for each folder.
-func printOwed(out io.Writer, owed []job, version string) {
+func printOwed(out io.Writer, owed []job) {
 	if len(owed) == 0 {
-		fmt.Fprintf(out, "Nothing is owed: all have passed on %s. To run them again, remove %s.\n", version, ledgerFile)
+		fmt.Fprintf(out, "Nothing is owed. To run all again, remove %s.\n", ledgerFile)
 		return
 	}
 
 	byFolder := map[string][]string{}
 	for _, j := range owed {
-		name := j.test.Name
-		if j.isStep() {
-			name = "as a whole"
-		}
+		name := cmp.Or(strings.TrimSpace(strings.TrimPrefix(j.String(), j.folder)), "as a whole")
 		byFolder[j.folder] = append(byFolder[j.folder], name)
 	}
 
-	fmt.Fprintf(out, "Left out, and still owed on %s: %d. %s names them all, and `make soak` runs them.\n",
-		version, len(owed), owedFile)
+	fmt.Fprintf(out, "Left out, and still owed: %d. %s names them all, and `make soak` runs them.\n",
+		len(owed), owedFile)
 	for _, folder := range slices.Sorted(maps.Keys(byFolder)) {
 		fmt.Fprintf(out, "  %s: %s\n", folder, english.Some(byFolder[folder], 3))
 	}

@@ -1,11 +1,13 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 const fourTests = `package a
@@ -25,21 +27,31 @@ func TestWaits(t *testing.T)  { soak.Only(t) }
 func TestShort(t *testing.T)  {}
 `
 
-// Three of four real tests run. The next run goes on with the fourth, and another commit owes them all again.
+// Three of four real tests run. The next run goes on with the fourth, and other inputs owe them all again.
 func TestASoakGoesOn(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("GOWORK", "off")
 	write(t, "go.mod", "module m\n")
 	write(t, "e2e/a/a_test.go", fourTests)
-	jobs, err := findJobs([]string{"./e2e/a"})
+	jobs, err := findJobs([]string{"./e2e/a"}, "trixie")
 	failOn(t, err)
 	jobs, err = ofParts(jobs, []string{"a"})
 	failOn(t, err)
 
-	first, err := openLedger(ledgerFile, "one")
+	keys := func(key string) map[string]string {
+		all := map[string]string{}
+		for _, j := range jobs {
+			all[j.String()] = key
+		}
+		return all
+	}
+	first, err := openLedger(ledgerFile, keys("one"))
 	failOn(t, err)
 	var printed strings.Builder
-	s := &scheduler{out: &printed, places: 2, execute: newExecutor(t.TempDir()).execute, record: first.record}
+	s := &scheduler{
+		out: &printed, places: 2, load: func() float64 { return 1 },
+		execute: newExecutor(t.TempDir(), "env").execute, record: first.record,
+	}
 	o, err := s.run(t.Context(), first.owed(jobs)[:3])
 	failOn(t, err)
 
@@ -51,7 +63,7 @@ func TestASoakGoesOn(t *testing.T) {
 		"one": "[e2e/a TestWaits e2e/a TestFails e2e/a TestSkips]",
 		"two": "[e2e/a TestWaits e2e/a TestFails e2e/a TestPasses e2e/a TestSkips]",
 	} {
-		next, err := openLedger(ledgerFile, version)
+		next, err := openLedger(ledgerFile, keys(version))
 		failOn(t, err)
 		if got := fmt.Sprint(next.owed(jobs)); got != want {
 			t.Errorf("%s owes %s, want %s", version, got, want)
@@ -59,9 +71,46 @@ func TestASoakGoesOn(t *testing.T) {
 	}
 }
 
+func TestCostsNameTheDearestFirst(t *testing.T) {
+	l, err := openLedger(filepath.Join(t.TempDir(), "ledger"), nil)
+	failOn(t, err)
+	failOn(t, l.record(steps[0], result{took: time.Hour, processor: time.Second}))
+	failOn(t, l.record(steps[1], result{err: errors.New("exit status 1")}))
+	failOn(t, l.record(steps[1], result{took: time.Minute, processor: time.Minute}))
+	failOn(t, l.recordSitting(time.Hour))
+	failOn(t, l.recordSitting(time.Minute))
+
+	var printed strings.Builder
+	l.printCosts(&printed, steps[:2])
+	const want = `processor      time  the dearest jobs
+     60 s      60 s  plugins/kubernetes
+      1 s    3600 s  plugins/ec2
+     61 s    3660 s  all that have passed
+All sittings of this ledger took 1h1m0s. Failed attempts: 1.
+`
+	if printed.String() != want {
+		t.Errorf("got\n%swant\n%s", &printed, want)
+	}
+}
+
+func TestMain(m *testing.M) {
+	adoptIfAsked()
+	m.Run()
+}
+
+// The kernel ends the orphan after one second of processor time, and the shell waits for the end of its output.
+func TestAnOrphanIsCounted(t *testing.T) {
+	const script = `pid=$( (sh -c 'echo $$; ulimit -t 1; while :; do :; done' &) )
+		while [ -e /proc/$pid ]; do sleep 0.1; done`
+	r := runProcess(adopting(t.Context(), "sh", "-c", script))
+	if r.err != nil || r.processor < time.Second/2 {
+		t.Errorf("%+v", r)
+	}
+}
+
 func TestUnknownPart(t *testing.T) {
 	_, err := ofParts(steps, []string{"debain"})
-	if err == nil || !strings.HasSuffix(err.Error(), `"debain"; the parts are: benchmarks debian plugins`) {
+	if err == nil || !strings.HasSuffix(err.Error(), `"debain"; the parts are: benchmarks plugins`) {
 		t.Errorf("got %v", err)
 	}
 }

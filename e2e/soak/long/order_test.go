@@ -29,7 +29,7 @@ func realJobs(t *testing.T) (jobs []job, files []string) {
 		return nil
 	}))
 
-	jobs, err := findJobs(folders)
+	jobs, err := findJobs(folders, "trixie")
 	failOn(t, err)
 	return slices.DeleteFunc(jobs, func(j job) bool { return j.takesHours }), files
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -61,6 +62,12 @@ func (r repository) changesSinceRelease() ([]change, error) {
 		changes = append(changes, paths(commit))
 	}
 	return changes, nil
+}
+
+// files returns the paths of all files that git knows or does not ignore, in their order. Some may be deleted.
+func (r repository) files() ([]string, error) {
+	list, err := r.git("ls-files", "-z", "--cached", "--others", "--exclude-standard")
+	return slices.Sorted(slices.Values(paths(list))), err
 }
 
 func (r repository) uncommitted() (change, error) {

@@ -13,21 +13,33 @@ import (
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
-// silence is the longest time without a line.
-const silence = time.Minute
+const (
+	// silence is the longest time without a line.
+	silence = time.Minute
 
-// scheduler begins jobs in their order, while it has places and time for them.
+	// glance is how long the processors are watched before a job joins others. In that time, the last one that began
+	// has started its daemons.
+	glance = 4 * time.Second
+
+	// fullLoad is the share of the processors' time at which no job joins others. The rest is for their peaks.
+	fullLoad = 0.7
+)
+
+// scheduler begins jobs in their order, while it has places, idle processors and time for them.
 type scheduler struct {
 	out            io.Writer
-	places         int           // how many jobs run at once
+	places         int           // how many jobs run at once, at most
 	budget         time.Duration // no job begins later; 0: no limit
 	overtime       time.Duration // first attempts are ended this long after the budget
 	stopsAtFailure bool          // no job begins after one has failed twice
+	triesOnce      bool          // no job gets a second attempt
 
 	execute func(context.Context, job) result
 	record  func(job, result) error
+	load    func() float64 // the busy share of the processors since its last call
 
 	began   time.Time
+	said    time.Time
 	queue   []attempt
 	running map[string]attempt
 	outcome outcome
@@ -46,7 +58,8 @@ type ended struct {
 
 // run returns when no job runs, and none may begin.
 func (s *scheduler) run(ctx context.Context, jobs []job) (outcome, error) {
-	s.began, s.running = time.Now(), map[string]attempt{}
+	s.began, s.said = time.Now(), time.Now()
+	s.running = map[string]attempt{}
 	for _, j := range jobs {
 		s.queue = append(s.queue, attempt{job: j})
 	}
@@ -54,12 +67,21 @@ func (s *scheduler) run(ctx context.Context, jobs []job) (outcome, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	ends := make(chan ended)
+	glances := time.NewTicker(glance)
+	defer glances.Stop()
+
 	var failure error
+	hasRoom := false // for one more job
 	for {
-		for ctx.Err() == nil && s.canBegin() {
+		if ctx.Err() == nil && s.canBegin(hasRoom) {
 			next := s.queue[0]
 			s.queue, s.running[next.String()] = s.queue[1:], next
 			go func() { ends <- s.try(ctx, next) }()
+
+			// The next glance sees the processors with this job.
+			hasRoom = false
+			s.load()
+			glances.Reset(glance)
 		}
 		if len(s.running) == 0 {
 			return s.outcome, failure
@@ -72,14 +94,18 @@ func (s *scheduler) run(ctx context.Context, jobs []job) (outcome, error) {
 				failure = err
 				cancel()
 			}
-		case <-time.After(silence):
-			s.say("…    %s", strings.Join(slices.Sorted(maps.Keys(s.running)), ", "))
+
+		case <-glances.C:
+			hasRoom = s.load() < fullLoad
+			if time.Since(s.said) >= silence {
+				s.say("…    %s", strings.Join(slices.Sorted(maps.Keys(s.running)), ", "))
+			}
 		}
 	}
 }
 
 // canBegin reports whether the first job of the queue may begin now.
-func (s *scheduler) canBegin() bool {
+func (s *scheduler) canBegin(hasRoom bool) bool {
 	if len(s.queue) == 0 {
 		return false
 	}
@@ -95,7 +121,7 @@ func (s *scheduler) canBegin() bool {
 			return false
 		}
 	}
-	return len(s.running) < s.places
+	return len(s.running) == 0 || hasRoom && len(s.running) < s.places
 }
 
 func (s *scheduler) isOver() bool {
@@ -129,6 +155,10 @@ func (s *scheduler) judge(e ended) error {
 		s.say("skip %s\n%s", e.job, e.output)
 		s.outcome.skipped = append(s.outcome.skipped, e.String())
 
+	case e.err != nil && s.triesOnce:
+		s.say("FAIL %s (%.0f s)\n%s", e.job, seconds, e.output)
+		s.outcome.failed = append(s.outcome.failed, e.String())
+
 	case e.err != nil && !e.isSecond:
 		s.say("FAIL %s (%.0f s); it runs once more, alone\n%s", e.job, seconds, e.output)
 		e.isAlone, e.isSecond = true, true
@@ -139,7 +169,7 @@ func (s *scheduler) judge(e ended) error {
 		s.outcome.failed = append(s.outcome.failed, e.String())
 
 	default:
-		s.say("ok   %s (%.0f s)", e.job, seconds)
+		s.say("ok   %s (%.0f s, %.0f s of a processor)", e.job, seconds, e.processor.Seconds())
 		s.outcome.passed++
 		if e.isSecond {
 			s.outcome.unsteady = append(s.outcome.unsteady, e.String())
@@ -150,6 +180,7 @@ func (s *scheduler) judge(e ended) error {
 
 // say prints a line with the time since the start.
 func (s *scheduler) say(format string, args ...any) {
+	s.said = time.Now()
 	seconds := int(time.Since(s.began).Seconds())
 	fmt.Fprintf(s.out, "%2d:%02d %s\n", seconds/60, seconds%60, fmt.Sprintf(format, args...))
 }

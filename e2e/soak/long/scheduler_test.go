@@ -15,7 +15,8 @@ import (
 )
 
 // play runs jobs on a fake clock. A job is NAME:MINUTES:RESULTS, with a letter for each attempt: p passes, f fails, and
-// s is skipped. A name in upper case must run alone. play returns each attempt as NAME@MINUTE, and the last lines.
+// s is skipped. A name in upper case must run alone, and one that begins with x keeps the processors busy.
+// play returns each attempt as NAME@MINUTE, and the last lines.
 func play(ctx context.Context, t *testing.T, s *scheduler, script string) (attempts, last string) {
 	t.Helper()
 	var jobs []job
@@ -32,9 +33,22 @@ func play(ctx context.Context, t *testing.T, s *scheduler, script string) (attem
 
 	var mu sync.Mutex
 	var begun []string
+	busy := 0.0
 	start := time.Now()
 	s.out, s.places = t.Output(), 2
 	s.record = func(job, result) error { return nil }
+	s.load = func() float64 {
+		mu.Lock()
+		defer mu.Unlock()
+		return busy
+	}
+	work := func(name string, share float64) {
+		mu.Lock()
+		defer mu.Unlock()
+		if name[0] == 'x' {
+			busy += share
+		}
+	}
 	s.execute = func(ctx context.Context, j job) result {
 		mu.Lock()
 		name := j.test.Name
@@ -43,6 +57,8 @@ func play(ctx context.Context, t *testing.T, s *scheduler, script string) (attem
 		begun = append(begun, fmt.Sprintf("%s@%.0f", name, time.Since(start).Minutes()))
 		mu.Unlock()
 
+		work(name, 1)
+		defer work(name, -1)
 		select {
 		case <-time.After(time.Duration(minutes[name]) * time.Minute):
 			return result{err: map[byte]error{'f': errors.New("exit status 1"), 's': errSkipped}[letter]}
@@ -70,7 +86,10 @@ func TestScheduler(t *testing.T) {
 		"a free place is filled at once": {
 			script: "a:1:p b:5:p c:1:p d:1:s", attempts: "a@0 b@0 c@1 d@2", last: "3 passed, 0 failed, 1 skipped\n",
 		},
-		"a test that is not parallel runs alone": {
+		"busy jobs do not overlap": {
+			script: "x:2:p xx:3:p a:1:p", attempts: "a@5 x@0 xx@2", last: "3 passed, 0 failed, 0 skipped\n",
+		},
+		"a test with the mark runs alone": {
 			script: "a:2:p B:1:p c:1:p", attempts: "B@2 a@0 c@3", last: "3 passed, 0 failed, 0 skipped\n",
 		},
 		"nothing begins after the budget": {

@@ -1,0 +1,164 @@
+package main
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"go/scanner"
+	"go/token"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/instarhq/instar/e2e/soak/catalog"
+)
+
+// inputs has the digests of the files of a checkout, by what they are to a test.
+type inputs struct {
+	programs string            // all that is neither a page nor a test: sources, scripts, examples and test data
+	pages    map[string]string // by path
+	tests    map[string]string // by path
+	helpers  string            // the source of e2e/lib, which reads some pages for the tests
+}
+
+// keysOf returns for each job a digest of what it depends on: the programs, its own source, and the pages that it names.
+func keysOf(repo repository, jobs []job) (map[string]string, error) {
+	in, err := readInputs(repo)
+	if err != nil {
+		return nil, err
+	}
+
+	keys := map[string]string{}
+	folders := map[string]catalog.Declarations{}
+	for _, j := range jobs {
+		if j.test.Name == "" {
+			keys[j.String()] = in.keyOfFolder(j.folder)
+			continue
+		}
+
+		if folders[j.folder] == nil {
+			folders[j.folder], err = catalog.ReadDeclarations(filepath.Join(string(repo), j.folder))
+			if err != nil {
+				return nil, err
+			}
+		}
+		keys[j.String()] = in.keyOfTest(j.folder, folders[j.folder].Reach(j.test.Name))
+	}
+	return keys, nil
+}
+
+func (in inputs) keyOfTest(folder, source string) string {
+	naming := source
+	if strings.HasPrefix(folder, "e2e/") {
+		naming += in.helpers
+	}
+
+	// The scripts of packaging put all pages into the site and the packages.
+	readsAll := folder == "packaging" || strings.Contains(source, "packaging/site")
+	pages := digestOf(in.pages, func(page string) bool { return readsAll || mayName(naming, page) })
+	return digest(in.programs, source, pages)
+}
+
+// keyOfFolder is for a job that runs all tests below a folder. Those of the modules read the pages of their drivers.
+func (in inputs) keyOfFolder(folder string) string {
+	tests := digestOf(in.tests, func(test string) bool { return strings.HasPrefix(test, folder+"/") })
+	pages := digestOf(in.pages, func(page string) bool {
+		return strings.HasPrefix(folder, "plugins/") && strings.HasPrefix(page, "docs/drivers/")
+	})
+	return digest(in.programs, tests, pages)
+}
+
+// mayName reports whether a source has a string that ends with the name of a page.
+func mayName(source, page string) bool { return strings.Contains(source, path.Base(page)+`"`) }
+
+func readInputs(repo repository) (inputs, error) {
+	files, err := repo.files()
+	if err != nil {
+		return inputs{}, err
+	}
+
+	in := inputs{pages: map[string]string{}, tests: map[string]string{}}
+	programs := map[string]string{}
+	for _, file := range files {
+		content, err := readInput(filepath.Join(string(repo), file))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return inputs{}, err
+		}
+
+		switch {
+		case strings.HasPrefix(file, "e2e/soak/long/"): // this program decides no result
+		case strings.HasSuffix(file, "_test.go"):
+			in.tests[file] = digest(content)
+		case isPage(file):
+			in.pages[file] = digest(content)
+		default:
+			programs[file] = digest(content)
+		}
+		if strings.HasPrefix(file, "e2e/lib/") && path.Ext(file) == ".go" {
+			in.helpers += content
+		}
+	}
+
+	in.programs = digestOf(programs, func(string) bool { return true })
+	return in, nil
+}
+
+// isPage reports whether a file is only for readers. Other Markdown, such as a template's, is part of a program.
+func isPage(file string) bool {
+	if path.Ext(file) == ".md" && path.Dir(file) == "." {
+		return true
+	}
+	return strings.HasPrefix(file, "docs/") || path.Base(file) == "DESIGN.md"
+}
+
+// readInput returns the content of a file, the target of a link, or the code of a Go file.
+func readInput(name string) (string, error) {
+	if target, err := os.Readlink(name); err == nil {
+		return target, nil
+	}
+
+	content, err := os.ReadFile(name)
+	if err != nil || filepath.Ext(name) != ".go" {
+		return string(content), err
+	}
+	return withoutComments(content), nil
+}
+
+// withoutComments returns the tokens of Go source. Of the comments, only directives can change a program.
+func withoutComments(source []byte) string {
+	var s scanner.Scanner
+	s.Init(token.NewFileSet().AddFile("", -1, len(source)), source, nil, scanner.ScanComments)
+
+	var code strings.Builder
+	for {
+		_, kind, text := s.Scan()
+		if kind == token.EOF {
+			return code.String()
+		}
+		if kind != token.COMMENT || strings.HasPrefix(text, "//go:") {
+			code.WriteString(kind.String() + " " + text + " ")
+		}
+	}
+}
+
+// digestOf returns one digest for the names and digests of some files.
+func digestOf(files map[string]string, counts func(string) bool) string {
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		if counts(name) {
+			parts = append(parts, name, files[name])
+		}
+	}
+	return digest(parts...)
+}
+
+func digest(parts ...string) string {
+	return fmt.Sprintf("%.8x", sha256.Sum256([]byte(strings.Join(parts, "\x00"))))
+}

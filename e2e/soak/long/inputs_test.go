@@ -1,0 +1,89 @@
+package main
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+)
+
+const twoTests = `package a
+
+func TestMain(m *M) { prepare() }
+func prepare()      {}
+
+// TestGuide follows a page.
+func TestGuide(t *T) { read("start/guide.md") }
+func TestOther(t *T) { serve(&shop{}) }
+
+type shop struct{}
+
+func (*shop) ServeHTTP() { answer(200) }
+`
+
+func TestAnEditOwesWhatDependsOnIt(t *testing.T) {
+	const all = "TestGuide TestOther plugins/ec2"
+	files := map[string]string{
+		"CHANGELOG.md": "old", "docs/start/guide.md": "old", "docs/operation/cluster.md": "old",
+		"docs/drivers/ec2.md": "old", "core/DESIGN.md": "old", "cmd/templates/README.md": "old",
+		"e2e/testdata/shop.hcl": "old", "core/core.go": "package core\n\n// old\n//go:embed a\nconst limit = 1\n",
+		"core/core_test.go": "package old", "plugins/ec2/ec2_test.go": "package old",
+		"e2e/lib/harness/machines.go": `package harness; const page = "docs/operation/cluster.md"`,
+		"e2e/a/a_test.go":             twoTests,
+	}
+
+	t.Chdir(t.TempDir())
+	repo := repository(".")
+	_, err := repo.git("init")
+	failOn(t, err)
+	for name, text := range files {
+		write(t, name, text)
+	}
+
+	jobs := []job{{folder: "e2e/a"}, {folder: "e2e/a"}, steps[0]}
+	jobs[0].test.Name, jobs[1].test.Name = "TestGuide", "TestOther"
+	before, err := keysOf(repo, jobs)
+	failOn(t, err)
+
+	for _, edit := range []struct{ file, from, to, owed string }{
+		{"CHANGELOG.md", "old", "new", ""},
+		{"core/DESIGN.md", "old", "new", ""},
+		{"docs/start/guide.md", "old", "new", "TestGuide"},
+		{"docs/operation/cluster.md", "old", "new", "TestGuide TestOther"},
+		{"docs/drivers/ec2.md", "old", "new", "plugins/ec2"},
+		{"core/core.go", "// old", "// new\n// and longer", ""},
+		{"core/core.go", "embed a", "embed b", all},
+		{"core/core.go", "= 1", "= 2", all},
+		{"cmd/templates/README.md", "old", "new", all},
+		{"e2e/testdata/shop.hcl", "old", "new", all},
+		{"core/core_test.go", "old", "new", ""},
+		{"plugins/ec2/ec2_test.go", "old", "new", "plugins/ec2"},
+		{"e2e/a/a_test.go", "follows a page", "reads", ""},
+		{"e2e/a/a_test.go", "type shop", "func TestNew(t *T) {}\ntype shop", ""},
+		{"e2e/a/a_test.go", "read(", "follow(", "TestGuide"},
+		{"e2e/a/a_test.go", "200", "500", "TestOther"},
+		{"e2e/a/a_test.go", "      {}", " { build() }", "TestGuide TestOther"},
+	} {
+		write(t, edit.file, strings.Replace(files[edit.file], edit.from, edit.to, 1))
+		after, err := keysOf(repo, jobs)
+		failOn(t, err)
+		write(t, edit.file, files[edit.file])
+
+		var owed []string
+		for _, j := range jobs {
+			if after[j.String()] != before[j.String()] {
+				owed = append(owed, strings.TrimPrefix(j.String(), "e2e/a "))
+			}
+		}
+		if !slices.Equal(owed, strings.Fields(edit.owed)) {
+			t.Errorf("%q in %s owes %v, want %s", edit.to, edit.file, owed, edit.owed)
+		}
+	}
+
+	failOn(t, os.Remove("e2e/testdata/shop.hcl"))
+	after, err := keysOf(repo, jobs)
+	failOn(t, err)
+	if after["e2e/a TestOther"] == before["e2e/a TestOther"] {
+		t.Error("a deleted file owes nothing")
+	}
+}
