@@ -11,7 +11,8 @@ import (
 	"github.com/instarhq/instar/e2e/lib/patroni"
 )
 
-// goalThroughput is the least share of the transactions that instar must leave.
+// goalThroughput is the least share of the transactions that instar must leave. The margin is small, so a run of only
+// three rounds can fall below it.
 const goalThroughput = 0.9
 
 func judgeThroughput(with, without float64) error {

@@ -41,7 +41,8 @@ type conversion struct {
 	memory uint64        // the peak of the driver, in bytes
 }
 
-// measureDisks compares the way from an image to its disk with tar and mkfs.ext4.
+// measureDisks compares the way from an image to its disk with tar and mkfs.ext4. The goal is at most 1.25 times as
+// long. The driver misses it, mostly because it checks the path of each file.
 func measureDisks(ctx context.Context, repository string, rounds, moreMiB int) (_ []report.Row, err error) {
 	root, err := distro.Archive(ctx, "bookworm", "linux-image-cloud-amd64", "systemd-sysv", "dbus", "systemd-resolved")
 	if err != nil {

@@ -29,7 +29,8 @@ import (
 	"github.com/instarhq/instar/e2e/bench/report"
 )
 
-// targets has the longest wait for an operation on each file system.
+// targets has the longest wait for an operation on each file system. A machine with two slow cores misses those for
+// btrfs.
 var targets = map[string]map[string]time.Duration{
 	"btrfs": {"freeze": 250 * time.Millisecond, "move": 3 * time.Second},
 	"xfs":   {"freeze": 250 * time.Millisecond, "move": 6 * time.Second},
