@@ -3,6 +3,8 @@ package docker_test
 import (
 	"context"
 	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -156,5 +158,12 @@ func TestStateIsLost(t *testing.T) {
 	}
 	if again := r.create(spec); !again.Created.Equal(first.Created) {
 		t.Errorf("Create made another one: %+v, want %+v", again, first)
+	}
+
+	if err := os.Truncate(filepath.Join(r.req.StateDir, "instances", spec.ID, "record.json"), 9); err != nil {
+		t.Fatal(err)
+	}
+	if list, err := r.driver.List(t.Context(), r.req.Cluster); err != nil || len(list) != 1 {
+		t.Errorf("with a damaged record, List gives %+v, %v", list, err)
 	}
 }

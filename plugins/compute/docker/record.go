@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -53,14 +54,19 @@ type mountRecord struct {
 
 func (t *target) instanceDir(id string) string { return filepath.Join(t.dir, instancesDir, id) }
 
-// readRecord returns fs.ErrNotExist if the instance has no record.
+// readRecord returns fs.ErrNotExist if the instance has no record, or a damaged one.
 func (t *target) readRecord(id string) (record, error) {
 	if !statedir.IsID(id) {
 		return record{}, fs.ErrNotExist
 	}
 	path := filepath.Join(t.instanceDir(id), recordFile)
 	var r record
-	if err := durable.ReadJSON(path, &r); err != nil {
+	err := durable.ReadJSON(path, &r)
+	if errors.As(err, new(*json.SyntaxError)) {
+		// The labels of the container identify the instance, too. The next write replaces the file.
+		return record{}, fmt.Errorf("%w: %w", err, fs.ErrNotExist)
+	}
+	if err != nil {
 		return record{}, err
 	}
 	if r.Format != recordFormat {

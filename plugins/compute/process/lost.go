@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/instarhq/instar/plugins/compute/process/launch"
 	"github.com/instarhq/instar/plugins/compute/process/logfile"
@@ -31,12 +32,8 @@ type candidate struct {
 // findLost finds running instances whose directories were deleted, for example with the whole state directory, and
 // creates new records for them. They can be listed, watched and destroyed like others. Their definition is lost, so
 // their fingerprint is sdk.FingerprintLost.
-func (t *target) findLost(cluster string) error {
-	clues, err := t.findCandidates(cluster)
-	if err != nil {
-		return fmt.Errorf("find instances without a record: %w", err)
-	}
-	for _, c := range clues {
+func (t *target) findLost(cluster string, candidates []candidate) error {
+	for _, c := range candidates {
 		if exists(t.instanceDir(c.id)) {
 			continue // it has a record, perhaps from a better candidate
 		}
@@ -92,7 +89,7 @@ func compareBool(a, b bool) int {
 }
 
 // examine checks whether a process belongs to an instance of this target. Its log file or its control group proves
-// that. A log file that still exists belongs to another state directory, at the same path in a container. The
+// that. A log file that exists, but not here, belongs to another state directory, at the same path in a container. The
 // environment is weaker evidence, because any parent process can set it.
 func (t *target) examine(s procfs.Stat, group, cluster string) (candidate, bool) {
 	owner, file, theirs := t.outputOf(s.PID)
@@ -138,7 +135,8 @@ func (t *target) outputOf(pid int) (id, file string, theirs bool) {
 			statedir.CheckID(candidate) != nil || syscall.Stat(link, &st) != nil {
 			continue
 		}
-		if st.Dev != own.Dev || int(st.Uid) != os.Geteuid() || st.Nlink > 0 {
+		isElsewhere := st.Nlink > 0 && !isSameFile(link, path)
+		if st.Dev != own.Dev || int(st.Uid) != os.Geteuid() || isElsewhere {
 			return "", "", true
 		}
 		return candidate, link, false
@@ -164,10 +162,6 @@ func (t *target) instanceUsers() func(uid int) bool {
 
 // recordLost creates the directory and the record of an instance that has only processes.
 func (t *target) recordLost(c candidate, cluster string) error {
-	id, err := procfs.Identify(c.stat.PID)
-	if err != nil {
-		return err
-	}
 	tmp := t.instanceDir(newPrefix + c.id)
 	if err := durable.RemoveTree(tmp); err != nil {
 		return err
@@ -177,7 +171,7 @@ func (t *target) recordLost(c candidate, cluster string) error {
 			return err
 		}
 	}
-	if err := durable.WriteJSON(filepath.Join(tmp, launch.MarkerFile), id); err != nil {
+	if err := writeMarker(tmp, c.stat.PID); err != nil {
 		return err
 	}
 	if err := durable.WriteJSON(filepath.Join(tmp, launch.PlanFile), t.lostRecord(c, cluster)); err != nil {
@@ -206,10 +200,11 @@ func (t *target) lostRecord(c candidate, cluster string) record {
 			rec.Ports[strings.ToLower(strings.ReplaceAll(port, "_", "-"))] = int(number)
 		}
 	}
+	rec.Created = time.Now().UTC()
 	if info, err := os.Stat("/proc/" + strconv.Itoa(c.stat.PID)); err == nil {
 		rec.Created = info.ModTime().UTC()
 	}
-	if os.Geteuid() == 0 {
+	if os.Geteuid() == 0 && c.stat.PID != 0 {
 		rec.Plan.UID, rec.Plan.GID = &c.uid, &c.uid
 		within := t.settings().UIDRange
 		rec.OwnUser = within.has(c.uid) && !t.users.mayBeKept(rec.Service, within, c.uid)

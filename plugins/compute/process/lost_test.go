@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // lose ends the driver and deletes its state directory.
@@ -170,5 +171,53 @@ func TestLostStateSpoofed(t *testing.T) {
 		if !running(cmd.Process.Pid) {
 			t.Errorf("%v was ended", cmd.Env)
 		}
+	}
+}
+
+// An instance with a damaged or deleted file stays in the list, never starts a second time, and can be destroyed.
+func TestDamagedRecords(t *testing.T) {
+	for _, c := range []struct {
+		file              string
+		isDeleted, isOver bool
+	}{
+		{file: "instance.json"}, {file: "instance.json", isDeleted: true}, {file: "instance.json", isOver: true},
+		{file: "started.json"}, {file: "started.json", isDeleted: true}, {file: "started.json", isOver: true},
+		{file: "exit.json", isOver: true},
+	} {
+		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
+			n := newNode(t)
+			spec := n.spec("/bin/sh", "-c", "echo $$ > "+n.shared+"/pid; exec sleep 3600")
+			n.create(spec)
+			pid := n.pidIn(filepath.Join(n.shared, "pid"))
+			n.close()
+
+			want := sdk.StateRunning
+			if c.isOver {
+				want = sdk.StateExited
+				_ = syscall.Kill(pid, syscall.SIGKILL) // the next line checks it
+				waittest.Until(t, "the process has ended", func() bool { return !running(pid) })
+			}
+			path := filepath.Join(n.req.StateDir, "instances", spec.ID, c.file)
+			err := os.WriteFile(path, []byte(`{"form`), 0o600)
+			if c.isDeleted {
+				err = os.Remove(path)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			n.open()
+			_, _ = n.driver.Create(t.Context(), spec) // a conflict if the record was lost
+			waittest.For(t, "the instance is "+string(want), func() error { // the end of a zombie is noticed later
+				list, err := n.driver.List(t.Context(), n.req.Cluster)
+				if err != nil || len(list) != 1 || list[0].State != want {
+					return fmt.Errorf("the list has %+v, %w", list, err)
+				}
+				return nil
+			})
+			if err := n.driver.Destroy(t.Context(), spec.ID, time.Second); err != nil || running(pid) {
+				t.Errorf("Destroy: %v; the first process runs: %t", err, running(pid))
+			}
+		})
 	}
 }

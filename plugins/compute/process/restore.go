@@ -23,7 +23,11 @@ const (
 // restoreInstances restores all instances of the state directory. It fails if one cannot be read, because Create could
 // start a missing instance a second time.
 func (t *target) restoreInstances(cluster string) error {
-	if err := t.findLost(cluster); err != nil {
+	candidates, err := t.findCandidates(cluster)
+	if err != nil {
+		return fmt.Errorf("find the processes of instances: %w", err)
+	}
+	if err := t.findLost(cluster, candidates); err != nil {
 		return err
 	}
 	entries, err := os.ReadDir(filepath.Join(t.dir, "instances"))
@@ -37,6 +41,9 @@ func (t *target) restoreInstances(cluster string) error {
 				return fmt.Errorf("remove an incomplete instance directory: %w", err)
 			}
 			continue
+		}
+		if err := t.mendInstance(entry.Name(), cluster, candidates); err != nil {
+			return durable.Explain(fmt.Errorf("mend the files of instance %s: %w", entry.Name(), err), t.dir)
 		}
 		rec, err := readRecord(dir)
 		if err != nil {

@@ -2,8 +2,13 @@ package terraform
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -96,6 +101,9 @@ func (t *target) load() error {
 			continue
 		}
 		i, err := readInstance(dir)
+		if errors.Is(err, fs.ErrNotExist) || errors.As(err, new(*json.SyntaxError)) {
+			return t.adviseOnDamage(dir, err)
+		}
 		if err != nil {
 			return err
 		}
@@ -105,6 +113,16 @@ func (t *target) load() error {
 		}
 	}
 	return nil
+}
+
+// adviseOnDamage names the way out for an instance whose records cannot be read. The driver does not take that way by
+// itself, because the folder may have the only state of resources that exist.
+func (t *target) adviseOnDamage(dir string, cause error) error {
+	quote := func(path string) string { return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'" }
+	aside := filepath.Join(t.StateDir, filepath.Base(dir)+".damaged")
+	return fmt.Errorf("%w; run `mv %s %s` on this node. With a backend, the driver finds the instance there again. "+
+		"Without one, a new instance replaces it, and you must remove its resources at their provider",
+		cause, quote(dir), quote(aside))
 }
 
 // job returns a job for an instance with the current configuration. Its state stays where it was when it was created.

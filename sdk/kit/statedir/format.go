@@ -6,20 +6,23 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
+var formatNumber = regexp.MustCompile(`^\d+\n$`)
+
 // CheckFormat writes the number of the directory's format into a new directory, and refuses a directory with another
 // number. So an older version of the driver cannot damage newer data. Start with 1, and call it before you change
-// anything.
+// anything. A damaged file, which has no number, is written again.
 func CheckFormat(dir string, number int) error {
 	path := filepath.Join(dir, "format")
 	want := fmt.Sprintln(number)
 	data, err := os.ReadFile(path)
 	switch {
-	case errors.Is(err, fs.ErrNotExist):
+	case errors.Is(err, fs.ErrNotExist), err == nil && !formatNumber.Match(data):
 		return durable.Explain(durable.WriteFile(path, []byte(want), 0o600), dir)
 	case err != nil:
 		return err

@@ -19,7 +19,8 @@ type generations map[string]uint64
 var raising sync.Mutex
 
 // RaiseGeneration records the cluster's generation. If it is lower than before, the daemon has been restored from an
-// old state, and the error is sdk.Conflict. A driver calls it in every Configure, before it changes anything.
+// old state, and the error is sdk.Conflict. A driver calls it in every Configure, before it changes anything. A
+// damaged file is set aside, and the record begins anew.
 func RaiseGeneration(dir, cluster string, generation uint64) error {
 	raising.Lock()
 	defer raising.Unlock()
@@ -54,6 +55,9 @@ func Clusters(dir string) ([]string, error) {
 func generationsFile(dir string) string { return filepath.Join(dir, "generations.json") }
 
 func readGenerations(dir string) (generations, error) {
+	if _, err := SetAsideIfDamaged(generationsFile(dir)); err != nil {
+		return nil, err
+	}
 	seen := generations{}
 	err := durable.ReadJSON(generationsFile(dir), &seen)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -64,7 +68,11 @@ func readGenerations(dir string) (generations, error) {
 
 // earlierGeneration reads the file of drivers that are older than this package. It has one number for all clusters.
 func earlierGeneration(dir string) (number uint64, err error) {
-	err = durable.ReadJSON(filepath.Join(dir, "generation"), &number)
+	path := filepath.Join(dir, "generation")
+	if _, err := SetAsideIfDamaged(path); err != nil {
+		return 0, err
+	}
+	err = durable.ReadJSON(path, &number)
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
 	}

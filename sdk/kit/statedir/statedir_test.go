@@ -122,14 +122,20 @@ func TestFirstGenerationAfterThatOfAGeneratedDriver(t *testing.T) {
 	}
 }
 
-func TestADamagedFileIsAnError(t *testing.T) {
-	for _, name := range []string{"generations.json", "generation"} {
+func TestADamagedFileIsSetAside(t *testing.T) {
+	for _, name := range []string{"generations.json", "generation", "format"} {
 		dir := t.TempDir()
 		if err := os.WriteFile(filepath.Join(dir, name), []byte("{"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := statedir.RaiseGeneration(dir, "c1", 3); err == nil || !strings.Contains(err.Error(), name+" is damaged") {
+		if err := errors.Join(statedir.CheckFormat(dir, 2), statedir.RaiseGeneration(dir, "c1", 3)); err != nil {
 			t.Errorf("%s: %v", name, err)
+		}
+		if statedir.CheckFormat(dir, 1) == nil || statedir.RaiseGeneration(dir, "c1", 2) == nil {
+			t.Errorf("%s: the new files refuse nothing", name)
+		}
+		if kept, _ := os.ReadFile(filepath.Join(dir, name+".damaged")); name != "format" && string(kept) != "{" {
+			t.Errorf("%s.damaged has %q", name, kept)
 		}
 	}
 }

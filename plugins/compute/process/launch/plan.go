@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/instarhq/instar/plugins/compute/process/procfs"
 )
@@ -65,4 +66,10 @@ func Started(dir string) (id procfs.Identity, ok bool, err error) {
 		return procfs.Identity{}, false, fmt.Errorf("%s/%s is damaged: %w", dir, MarkerFile, err)
 	}
 	return id, true, nil
+}
+
+// IsWorkload reports whether a process of an instance runs, and is past the stage.
+func IsWorkload(pid int) bool {
+	arguments, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // empty if it has ended
+	return len(arguments) > 0 && !strings.HasPrefix(string(arguments), stageName+"\x00")
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/instarhq/instar/sdk/kit/durable"
+	"github.com/instarhq/instar/sdk/kit/statedir"
 )
 
 // The numbers of the state file's formats. A state in which a route has filters or a wildcard is written as
@@ -26,6 +27,9 @@ const StateFile = "state.json"
 func Load(dir string) (State, error) {
 	s := New()
 	path := filepath.Join(dir, StateFile)
+	if _, err := statedir.SetAsideIfDamaged(path); err != nil { // the daemon applies all routes again
+		return s, err
+	}
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, nil

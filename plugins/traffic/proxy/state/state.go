@@ -15,6 +15,7 @@ import (
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/durable"
 	"github.com/instarhq/instar/sdk/kit/routing"
+	"github.com/instarhq/instar/sdk/kit/statedir"
 )
 
 // The numbers of the file formats. A state in which a route has filters or a wildcard is written as formatFilters.
@@ -86,10 +87,13 @@ func (s State) WithHold(route string, limits *sdk.HoldLimits) (next State, chang
 // New returns the state of a new target.
 func New() State { return State{Format: Format, State: routing.State{}.Clone()} }
 
-// Load reads the state in dir. Without a state file it returns New. A file that cannot be decoded is an error: without
-// it, all routes would be lost, and old generations accepted.
+// Load reads the state in dir. Without a state file it returns New. A damaged file is set aside, because the daemon
+// applies all routes again. A file of another version is an error.
 func Load(dir string) (State, error) {
 	path := filepath.Join(dir, fileName)
+	if _, err := statedir.SetAsideIfDamaged(path); err != nil {
+		return State{}, err
+	}
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return New(), nil

@@ -63,3 +63,18 @@ func TestFailedSaveLeavesTheOldState(t *testing.T) {
 		t.Errorf("now there is %+v, %v", got, err)
 	}
 }
+
+func TestDamagedFileIsSetAside(t *testing.T) {
+	for _, content := range []string{`{"format": 1, "rou`, ""} {
+		dir := t.TempDir()
+		if err := os.WriteFile(dir+"/state.json", []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if s, err := state.Load(dir); err != nil || len(s.Routes) != 0 {
+			t.Errorf("%q is read as %+v, %v", content, s, err)
+		}
+		if kept, err := os.ReadFile(dir + "/state.json.damaged"); err != nil || string(kept) != content {
+			t.Errorf("%q was kept as %q, %v", content, kept, err)
+		}
+	}
+}
