@@ -68,6 +68,7 @@ func isProxyURL(text string) bool {
 // the variables and the certificates only once.
 func (s Settings) Export(dataDir string) error {
 	hasSettings.Store(true)
+	caFile.Store("")
 	if s.Proxy != "" {
 		if err := setAll(proxyVariables, s.Proxy); err != nil {
 			return err
@@ -87,11 +88,10 @@ func (s Settings) Export(dataDir string) error {
 	if s.CA == "" {
 		return nil
 	}
-	bundle, err := writeBundle(dataDir, s.CA)
-	if err != nil {
+	if err := exportCA(dataDir, s.CA); err != nil {
 		return fmt.Errorf("outbound.ca: %w", err)
 	}
-	return os.Setenv(bundleVariable, bundle)
+	return nil
 }
 
 // direct returns the value of NO_PROXY that adds to an inherited one, in a form that Go, curl and Python read alike.
@@ -134,7 +134,7 @@ func Proxy() string { return firstOf(proxyVariables) }
 
 // Environment returns the variables for a program that does not inherit the environment, as NAME=VALUE.
 func Environment() (env []string) {
-	for _, name := range slices.Concat(proxyVariables, noProxyVariables, []string{bundleVariable, dirsVariable}) {
+	for _, name := range slices.Concat(proxyVariables, noProxyVariables, trustVariables) {
 		if value := os.Getenv(name); value != "" {
 			env = append(env, name+"="+value)
 		}

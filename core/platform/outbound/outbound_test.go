@@ -2,6 +2,7 @@ package outbound
 
 import (
 	"encoding/pem"
+	"maps"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -18,7 +19,7 @@ func certificate() string {
 
 func clearEnvironment(t *testing.T) {
 	t.Helper()
-	for _, name := range slices.Concat(proxyVariables, noProxyVariables, []string{bundleVariable, dirsVariable}) {
+	for _, name := range slices.Concat(proxyVariables, noProxyVariables, trustVariables) {
 		t.Setenv(name, "")
 	}
 }
@@ -72,6 +73,39 @@ func TestExportAddsToTheEnvironment(t *testing.T) {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is not in:\n%s", want, got)
 		}
+	}
+}
+
+func TestCAIsAddedToTheFilesOfPrograms(t *testing.T) {
+	clearEnvironment(t)
+	own, missing := filepath.Join(t.TempDir(), "own.pem"), filepath.Join(t.TempDir(), "missing.pem")
+	system := filepath.Join(t.TempDir(), "system.pem")
+	for path, text := range map[string]string{own: "own", system: "system"} {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Setenv(bundleVariable, system)
+	t.Setenv("AWS_CA_BUNDLE", own)
+	t.Setenv("GIT_SSL_CAINFO", missing)
+	if err := (Settings{CA: "company"}).Export(t.TempDir()); err != nil {
+		t.Fatal(err)
+	}
+
+	got := map[string]string{}
+	for _, variable := range Environment() {
+		name, path, _ := strings.Cut(variable, "=")
+		got[name] = path
+		if text, err := os.ReadFile(path); err == nil {
+			got[name] = strings.Join(strings.Fields(strings.ReplaceAll(string(text), "# outbound.ca", "")), " ")
+		}
+	}
+	want := map[string]string{
+		"SSL_CERT_FILE": "system company", "REQUESTS_CA_BUNDLE": "system company", "NODE_EXTRA_CA_CERTS": "company",
+		"AWS_CA_BUNDLE": "own company", "GIT_SSL_CAINFO": missing,
+	}
+	if !maps.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

@@ -10,17 +10,32 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
 const (
-	bundleVariable = "SSL_CERT_FILE"
-	dirsVariable   = "SSL_CERT_DIR"
+	bundleVariable   = "SSL_CERT_FILE"
+	dirsVariable     = "SSL_CERT_DIR"
+	requestsVariable = "REQUESTS_CA_BUNDLE"
+	nodeVariable     = "NODE_EXTRA_CA_CERTS"
 
-	bundleFile = "outbound-ca.pem" // in the data directory
+	// These files are in the data directory.
+	bundleFile = "outbound-ca.pem"
+	aloneFile  = "outbound-ca.alone.pem"
+
 	systemDirs = "/etc/ssl/certs:/etc/pki/tls/certs"
+)
+
+var (
+	// programVariables each name a file of certificates, which some programs read instead of SSL_CERT_FILE.
+	programVariables = []string{"AWS_CA_BUNDLE", "CURL_CA_BUNDLE", "GIT_SSL_CAINFO", requestsVariable, nodeVariable}
+	trustVariables   = append([]string{bundleVariable, dirsVariable}, programVariables...)
+
+	caFile atomic.Value // see CAFile
 )
 
 // systemBundles are the files with all trusted certificates on Debian, old and new RHEL, SUSE and Alpine. Go has no
@@ -66,15 +81,62 @@ func readBundle() []byte {
 	return nil
 }
 
+// exportCA adds the certificates of ca to each variable that tells a program what to trust.
+func exportCA(dataDir, ca string) error {
+	bundle, err := writeBundle(dataDir, bundleFile, readBundle(), ca)
+	if err != nil {
+		return err
+	}
+
+	// A node with a full disk must start. Without room for a further file, a program keeps what it trusted before.
+	alone, err := writeBundle(dataDir, aloneFile, nil, ca)
+	if err != nil {
+		alone = ""
+	}
+	caFile.Store(alone)
+
+	// Python's requests and Node.js do not read SSL_CERT_FILE.
+	values := map[string]string{bundleVariable: bundle, requestsVariable: bundle, nodeVariable: alone}
+	for _, name := range programVariables {
+		path := os.Getenv(name)
+		if path == "" {
+			continue
+		}
+
+		values[name] = path
+		certificates, err := os.ReadFile(path)
+		if err != nil {
+			continue // the program reports it
+		}
+		if both, err := writeBundle(dataDir, "outbound-ca."+name+".pem", certificates, ca); err == nil {
+			values[name] = both
+		}
+	}
+
+	for name, value := range values {
+		if err := os.Setenv(name, value); err != nil {
+			return fmt.Errorf("setting %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// CAFile returns a file that has only the certificates of outbound.ca; empty: this process has none. It is for a
+// program that is told by an argument what to trust.
+func CAFile() string {
+	path, _ := caFile.Load().(string) // not set before Export
+	return path
+}
+
 // writeBundle returns a file with the trusted certificates and those of ca. Programs read only one such file.
-func writeBundle(dataDir, ca string) (string, error) {
-	path, err := filepath.Abs(filepath.Join(dataDir, bundleFile))
+func writeBundle(dataDir, name string, trusted []byte, ca string) (string, error) {
+	path, err := filepath.Abs(filepath.Join(dataDir, name))
 	if err != nil {
 		return "", err
 	}
 
 	own := []byte("\n# outbound.ca\n" + ca + "\n")
-	wanted := append(readBundle(), own...)
+	wanted := slices.Concat(trusted, own)
 	stored, _ := os.ReadFile(path) // the first start has none
 	if bytes.Equal(stored, wanted) {
 		return path, nil

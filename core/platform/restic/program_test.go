@@ -2,6 +2,10 @@ package restic
 
 import (
 	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -13,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/instarhq/instar/core/platform/outbound"
 	"github.com/instarhq/instar/e2e/lib/need"
 	"github.com/instarhq/instar/e2e/soak"
 )
@@ -65,6 +70,41 @@ func TestRESTServerGetsTheCredentials(t *testing.T) {
 	if !hasSignedIn.Load() || strings.Contains(fmt.Sprint(err), "hidden") {
 		t.Errorf("signed in: %t; %v", hasSignedIn.Load(), err)
 	}
+}
+
+func TestOwnCAAddsToThatOfTheNode(t *testing.T) {
+	need.Program(t, "restic")
+	var isReached atomic.Bool
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		isReached.Store(true)
+		http.NotFound(w, r)
+	}))
+	defer server.Close()
+	ofServer := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))
+	other := newCertificate(t)
+
+	t.Cleanup(func() { must(t, outbound.Settings{}.Export("")) })
+	for _, c := range []struct{ ofNode, ofRepository string }{{ofServer, other}, {other, ofServer}} {
+		for _, name := range []string{"SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "NODE_EXTRA_CA_CERTS"} {
+			t.Setenv(name, "")
+		}
+		must(t, outbound.Settings{CA: c.ofNode}.Export(t.TempDir()))
+		env := map[string]string{"RESTIC_CACERT": filepath.Join(t.TempDir(), "ca.pem")}
+		must(t, os.WriteFile(env["RESTIC_CACERT"], []byte(c.ofRepository), 0o600))
+
+		_, err := (&Repository{Access: Access{Address: "rest:" + server.URL + "/", Password: "p", Env: env}}).ID(t.Context())
+		if !isReached.Swap(false) {
+			t.Errorf("the node trusts the server: %t; %v", c.ofNode == ofServer, err)
+		}
+	}
+}
+
+func newCertificate(t *testing.T) string {
+	public, private, err := ed25519.GenerateKey(nil)
+	must(t, err)
+	data, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{}, &x509.Certificate{}, public, private)
+	must(t, err)
+	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: data}))
 }
 
 func TestVanishedAndUnreadableFilesDiffer(t *testing.T) {

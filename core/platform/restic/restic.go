@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/instarhq/instar/core/platform/outbound"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
@@ -122,6 +123,11 @@ func (r *Repository) options() []string {
 	}
 	if file := r.Env["RESTIC_CACERT"]; file != "" { // 0.14 does not know the variable
 		options = append(options, "--cacert", file)
+
+		// With that option, restic ignores SSL_CERT_FILE.
+		if company := outbound.CAFile(); company != "" {
+			options = append(options, "--cacert", company)
+		}
 	}
 	return options
 }
