@@ -41,8 +41,13 @@ func (t *table) open(chain string, visits []visit, c Connection, o Opening) (nam
 			t.family, t.name, chain, optional(" iifname %s", o.Interface), optional(" "+family+" saddr %s", from),
 			c.protocol(), o.ports("-"))
 	}
-	return "iptables", fmt.Sprintf("%s -I INPUT%s%s -p %s --dport %s -j ACCEPT",
-		t.program, optional(" -i %s", o.Interface), optional(" -s %s", from), c.protocol(), o.ports(":"))
+
+	program := t.program
+	if t.name != "filter" {
+		program += " -t " + t.name
+	}
+	return "iptables", fmt.Sprintf("%s -I %s%s%s -p %s --dport %s -j ACCEPT",
+		program, chain, optional(" -i %s", o.Interface), optional(" -s %s", from), c.protocol(), o.ports(":"))
 }
 
 // firewalldScope returns the option of firewall-cmd that names the policy or the zone which blocks a connection. A

@@ -90,10 +90,12 @@ type table struct {
 	inputs       []input
 }
 
-// input is a chain that gets the packets for this machine.
+// input is a chain that gets the packets for this machine, before or after routing.
 type input struct {
 	chain  string
 	policy action
+	// isOfDevice means that it gets only the packets of some devices. nft 1.0 does not say which.
+	isOfDevice bool
 }
 
 // maxDepth is the kernel's limit of nested chains.
@@ -156,7 +158,7 @@ func Read(ctx context.Context) (*Rules, error) {
 		if err != nil {
 			return nil, err
 		}
-		rules.tables = append(rules.tables, parseIPTables(program, string(text)))
+		rules.tables = append(rules.tables, parseIPTables(program, string(text))...)
 	}
 	tables, err := readNFTables(ctx)
 	if err != nil {
@@ -164,12 +166,16 @@ func Read(ctx context.Context) (*Rules, error) {
 	}
 	// nft cannot show the extensions in the tables of iptables.
 	tables = slices.DeleteFunc(tables, func(t *table) bool {
-		return slices.ContainsFunc(rules.tables, func(read *table) bool {
-			return t.family == read.family && t.name == read.name && t.chains["INPUT"] != nil && len(read.inputs) > 0
-		})
+		return slices.ContainsFunc(rules.tables, t.isShownBy)
 	})
 	rules.tables = append(rules.tables, tables...)
 	return rules, nil
+}
+
+// isShownBy reports whether a table of nftables is the same as one that iptables-save has printed.
+func (t *table) isShownBy(read *table) bool {
+	return t.family == read.family && t.name == read.name &&
+		slices.ContainsFunc(read.inputs, func(in input) bool { return t.chains[in.chain] != nil })
 }
 
 // output runs a program. It returns nothing if that is not installed, and its complaint with an error.
@@ -217,7 +223,7 @@ func (r *Rules) Judge(c Connection, wanted Opening) Result {
 				continue
 			}
 			verdict := Blocked
-			if passed.mayAccept {
+			if passed.mayAccept || in.isOfDevice {
 				verdict = Unknown
 			}
 			name, command := t.open(in.chain, passed.visits, c, wanted)

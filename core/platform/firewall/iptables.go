@@ -11,27 +11,30 @@ import (
 // word is a word of iptables-save. Comments are in quotes.
 var word = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\S+`)
 
-// parseIPTables reads the table filter from the output of iptables-save.
-func parseIPTables(program, text string) *table {
-	t := &table{program: program, family: "ip", name: "filter", chains: map[string][]rule{}}
+// parseIPTables reads the output of iptables-save. It leaves out the table nat, which cannot drop packets.
+func parseIPTables(program, text string) (tables []*table) {
+	family := "ip"
 	if program == "ip6tables" {
-		t.family = "ip6"
+		family = "ip6"
 	}
-	_, text, _ = strings.Cut(text, "*filter\n")
-	text, _, _ = strings.Cut(text, "\nCOMMIT")
+
+	var t *table
 	for line := range strings.Lines(text) {
 		words := word.FindAllString(line, -1)
 		switch {
-		case len(words) < 2:
+		case strings.HasPrefix(line, "*"):
+			t = &table{program: program, family: family, name: words[0][1:], chains: map[string][]rule{}}
+			tables = append(tables, t)
+		case t == nil, len(words) < 2:
 		case words[0] == "-A":
 			t.chains[words[1]] = append(t.chains[words[1]], parseIPTablesRule(words[2:]))
-		case words[0] == ":INPUT":
-			t.inputs = []input{{"INPUT", targets[words[1]]}}
+		case words[0] == ":INPUT", words[0] == ":PREROUTING":
+			t.inputs = append(t.inputs, input{chain: words[0][1:], policy: targets[words[1]]})
 		case strings.HasPrefix(words[0], ":"):
 			t.chains[words[0][1:]] = []rule{}
 		}
 	}
-	return t
+	return slices.DeleteFunc(tables, func(t *table) bool { return t.name == "nat" })
 }
 
 var targets = map[string]action{"ACCEPT": accept, "DROP": drop, "REJECT": drop, "RETURN": leave}

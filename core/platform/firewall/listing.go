@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"strings"
 )
 
@@ -17,15 +18,48 @@ func readNFTables(ctx context.Context) ([]*table, error) {
 	if err != nil && bytes.Contains(text, []byte("not supported")) { // the kernel has no nftables
 		return nil, nil
 	}
-	if tables, parseErr := parseNFTables(text); err == nil && parseErr == nil {
+	if err != nil || mayHaveDormant(text) {
+		return readEachTable(ctx)
+	}
+	if tables, err := parseNFTables(text); err == nil {
 		return tables, nil
 	}
 	return readEachTable(ctx)
 }
 
-// readEachTable reads all tables but the held ones. nft 1.0 may break off when it prints a table with a flag as JSON.
+// mayHaveDormant reports whether a table in a ruleset may be switched off. nft 1.0 prints a flag as arbitrary text.
+func mayHaveDormant(text []byte) bool {
+	type flagged struct {
+		Name  string
+		Flags json.RawMessage
+	}
+	var ruleset struct{ NFTables []struct{ Table flagged } }
+	_ = json.Unmarshal(text, &ruleset) // parseNFTables reports it
+
+	for _, o := range ruleset.NFTables {
+		if o.Table.Flags != nil && !strings.HasPrefix(o.Table.Name, HeldPrefix) {
+			return true
+		}
+	}
+	return false
+}
+
+// dormantTable matches the beginning of a table that is switched off, in the plain output of nft.
+var dormantTable = regexp.MustCompile(`(?m)^table (\S+ \S+) \{.*\n(\tcomment .*\n)?\tflags .*\bdormant\b`)
+
+// readEachTable reads all tables but the held and the dormant ones. nft 1.0 may break off when it prints a table with a
+// flag as JSON.
 func readEachTable(ctx context.Context) (tables []*table, _ error) {
-	text, err := output(ctx, "nft", "-j", "list", "chains")
+	text, err := output(ctx, "nft", "--terse", "list", "ruleset")
+	if err != nil {
+		return nil, err
+	}
+	isDone := map[string]bool{}
+	for _, dormant := range dormantTable.FindAllSubmatch(text, -1) {
+		isDone[string(dormant[1])] = true
+	}
+
+	text, err = output(ctx, "nft", "-j", "list", "chains")
 	if err != nil {
 		return nil, err
 	}
@@ -34,13 +68,12 @@ func readEachTable(ctx context.Context) (tables []*table, _ error) {
 		return nil, fmt.Errorf("the output of nft: %w", err)
 	}
 
-	isRead := map[string]bool{}
 	for _, o := range listed.NFTables {
 		family, name := o.Chain.Family, o.Chain.Table
-		if name == "" || isRead[family+" "+name] || strings.HasPrefix(name, HeldPrefix) {
+		if name == "" || isDone[family+" "+name] || strings.HasPrefix(name, HeldPrefix) {
 			continue
 		}
-		isRead[family+" "+name] = true
+		isDone[family+" "+name] = true
 
 		text, err := output(ctx, "nft", "-j", "list", "table", family, name)
 		if err != nil {

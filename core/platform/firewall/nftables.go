@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -13,6 +14,12 @@ type nftObject struct {
 	Family, Table, Name, Chain, Type, Hook, Policy string
 	Expr                                           []map[string]json.RawMessage
 	Elem                                           json.RawMessage
+}
+
+// filtersIncoming reports whether a chain can drop the IP packets for this machine.
+func (o *nftObject) filtersIncoming() bool {
+	return o.Type == "filter" && slices.Contains([]string{"ingress", "prerouting", "input"}, o.Hook) &&
+		slices.Contains([]string{"ip", "ip6", "inet", "netdev"}, o.Family)
 }
 
 // nftSets has the elements of the named sets and maps of a table.
@@ -47,8 +54,8 @@ func parseNFTables(text []byte) (tables []*table, _ error) {
 		if c := o.Chain; c != nil {
 			t := tableOf(c)
 			t.chains[c.Name] = []rule{}
-			if c.Hook == "input" && c.Type == "filter" && (c.Family == "inet" || strings.HasPrefix(c.Family, "ip")) {
-				t.inputs = append(t.inputs, input{c.Name, verdicts[c.Policy]})
+			if c.filtersIncoming() {
+				t.inputs = append(t.inputs, input{chain: c.Name, policy: verdicts[c.Policy], isOfDevice: c.Hook == "ingress"})
 			}
 		}
 	}
