@@ -134,9 +134,13 @@ func (s *Shell) command(ctx context.Context, destination string, script Script) 
 	if s.needsPassword[destination] {
 		words = []string{withPassword, skipPassword + prelude + script.Text}
 	}
+	return s.ssh(ctx, destination, append(words, script.Args...)...)
+}
 
+// ssh returns the command that runs `sh -c` with some arguments on a machine.
+func (s *Shell) ssh(ctx context.Context, destination string, words ...string) *exec.Cmd {
 	command := "sh -c"
-	for _, word := range append(words, script.Args...) {
+	for _, word := range words {
 		command += " '" + strings.ReplaceAll(word, "'", `'"'"'`) + "'"
 	}
 	return exec.CommandContext(ctx, "ssh", "-T", "-S", s.socket(destination), "-o", "ControlMaster=auto",
@@ -159,7 +163,11 @@ func (s *Shell) Run(ctx context.Context, destination string, script Script) (str
 }
 
 func (s *Shell) run(ctx context.Context, destination string, script Script) (string, error) {
-	cmd := s.command(ctx, destination, script)
+	return s.await(ctx, s.command(ctx, destination, script), destination, script)
+}
+
+// await runs the command of a script, and explains its failure.
+func (s *Shell) await(ctx context.Context, cmd *exec.Cmd, destination string, script Script) (string, error) {
 	var stdout, stderr bytes.Buffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = script.Input, &stdout, &stderr
 	cmd.WaitDelay = 5 * time.Second // the shared connection can hold the pipes

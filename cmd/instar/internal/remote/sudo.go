@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"regexp"
 	"strings"
+	"time"
 )
 
 // The password travels as the first line of the standard input, where sudo reads it. So it is in no argument, variable
@@ -17,6 +19,26 @@ const (
 	// skipPassword keeps the password out of the input of a script, also if sudo has stopped asking.
 	skipPassword  = `while IFS= read -r line && [ "$line" != ` + endOfPassword + ` ]; do :; done; unset line` + "\n"
 	endOfPassword = "instar-input"
+
+	// tryOnce gives sudo the line on the standard input, and prints the marker if sudo takes it. After a wrong password,
+	// sudo asks again. PAM would count any end of that question as a second failure, also the end of the input. So the
+	// input stays open, and the script kills its sudo at the second prompt.
+	tryOnce = `export LC_ALL=C; exec 3<&0
+(sh -c 'echo $$; exec sudo -kS -p "$0" sh -ec "echo ` + marker + `"' 'instar-prompt
+' <&3 2>&1 &) | {
+  read -r pid; asked=
+  while IFS= read -r line; do
+    case $line in
+    *` + marker + `) echo ` + marker + `; exit 0 ;;
+    *instar-prompt) [ -z "$asked" ] || { kill -KILL "$pid" 2>/dev/null; break; }; asked=yes ;;
+    *) printf '%s\n' "$line" >&2 ;;
+    esac
+  done
+  exit 1
+}`
+
+	// otherQuestionTimeout ends the input of a sudo that asks for something else, such as a one-time code.
+	otherQuestionTimeout = 30 * time.Second
 )
 
 // passwordRequired matches the refusals of sudo and sudo-rs.
@@ -59,8 +81,16 @@ func (s *Shell) tryPassword(ctx context.Context, destination string) error {
 		return errors.New("the password for sudo must be one line")
 	}
 
-	// sudo would take each further line for another attempt.
-	_, err := s.run(ctx, destination, Script{Input: strings.NewReader(s.password + "\n")})
+	input, feed, err := os.Pipe()
+	if err != nil {
+		return fmt.Errorf("pass the password to sudo: %w", err)
+	}
+	defer func() { _, _ = input.Close(), feed.Close() }() // the result is known by then
+	defer time.AfterFunc(otherQuestionTimeout, func() { _ = feed.Close() }).Stop()
+	go func() { _, _ = feed.WriteString(s.password + "\n") }() // without the line, sudo fails
+
+	cmd := s.ssh(ctx, destination, tryOnce)
+	_, err = s.await(ctx, cmd, destination, Script{Input: input})
 	return err
 }
 
