@@ -8,6 +8,7 @@
 //	statedir  the state directory: lock, format, cluster generation, destroyed ids
 //	keyed     one lock for each instance or route
 //	retry     pauses that end with their context, and back-off
+//	silence   ends the wait for a server that has stopped answering, but not for a slow one
 //	english   plurals and lists in messages
 //	watch     Probe and Watch for any number of callers, with polling, events, or both
 //	inmemory  files that must not be written to a disk, such as secrets

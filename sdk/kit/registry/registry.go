@@ -4,7 +4,6 @@ package registry
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +17,7 @@ import (
 	"oras.land/oras-go/v2/registry/remote/retry"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/silence"
 )
 
 // Limits of what is read. Some repositories have a tag for each commit.
@@ -37,7 +37,8 @@ type Options struct {
 	Once bool
 }
 
-// Repository is a repository of a registry. Open one for each call of the driver, and pass its errors to Explain.
+// Repository is a repository of a registry. Open one for each call of the driver, and pass its errors to Explain. A
+// request fails if the registry sends nothing for silence.Limit.
 type Repository struct {
 	*remote.Repository
 	loginHint string
@@ -53,7 +54,7 @@ func Open(reference string, o Options) (*Repository, error) {
 
 	r := &Repository{Repository: inner, loginHint: o.LoginHint, retries: &retries{isOff: o.Once}}
 	transport := &retry.Transport{
-		Base: cmp.Or(o.Transport, http.DefaultTransport), Policy: func() retry.Policy { return r.retries },
+		Base: silence.Transport{Next: o.Transport}, Policy: func() retry.Policy { return r.retries },
 	}
 	r.Client = &auth.Client{Client: &http.Client{Transport: transport}, Cache: auth.NewCache(), Credential: o.Credential}
 	return r, nil
