@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -42,6 +41,18 @@ type lastingFault struct {
 
 var lastingFaults = []lastingFault{
 	{"the disk of its volumes hangs", true, func(h *halfBroken, at int) { h.freeze(h.volumeDisks[at]) }},
+	{"the disk of its volumes is read-only", true, func(h *halfBroken, at int) {
+		h.volumeDisks[at].Abort()
+		h.pause(time.Minute)
+		h.Vanish(at)
+		h.volumeDisks[at].Repair()
+		harness.FailOn(h.T, h.Nodes[at].StartAgain(h.Ctx))
+	}},
+	{"DNS is silent", false, func(h *halfBroken, _ int) {
+		h.DNS.SetSilent(true)
+		h.pause(time.Minute)
+		h.DNS.SetSilent(false)
+	}},
 	{"the disk of its store hangs", true, func(h *halfBroken, at int) {
 		h.freeze(harness.DataDisk(h.T, h.Nodes[at]))
 		waittest.Until(h.T, "instard has exited", func() bool { return !h.Nodes[at].Running() })
@@ -85,23 +96,11 @@ func (h *halfBroken) freeze(disk harness.Disk) {
 
 // stop stops the processes of a program on one host for 45 s.
 func (h *halfBroken) stop(at int, program string) {
-	pids, err := h.Hosts.ProcessesOf(h.Ctx, at+1, program)
-	harness.FailOn(h.T, err)
-	if len(pids) == 0 {
-		h.T.Fatalf("%s does not run on %s", program, h.Names[at])
+	stopped, err := h.Hosts.Stop(h.Ctx, at+1, program)
+	defer stopped.Continue()
+	if err != nil || len(stopped) == 0 {
+		h.T.Fatalf("%s does not run on %s: %v", program, h.Names[at], err)
 	}
-
-	var stopped []*os.Process // handles, because instar may replace a process, and its id may be used again
-	for _, pid := range pids {
-		if process, err := os.FindProcess(pid); err == nil && process.Signal(syscall.SIGSTOP) == nil {
-			stopped = append(stopped, process)
-		}
-	}
-	defer func() {
-		for _, process := range stopped {
-			_ = process.Signal(syscall.SIGCONT) // it may have been killed
-		}
-	}()
 	h.pause(45 * time.Second)
 }
 
@@ -177,7 +176,7 @@ func TestHalfBrokenAtRandom(t *testing.T) {
 
 		harness.SideBySide(t, map[string]func(*harness.Replicated){
 			"first": play(1, false), "second": play(2, false), mixed: play(3, true),
-		}, harness.MountDataDirs, func(t *testing.T, o *node.ClusterOptions) {
+		}, harness.MountDataDirs, harness.WithHostNames, func(t *testing.T, o *node.ClusterOptions) {
 			if strings.Contains(t.Name(), strings.ReplaceAll(mixed, " ", "_")) {
 				runFirstBy(old, o)
 			}

@@ -11,6 +11,7 @@
 // The operator also types the commands that instar prints, and none may be refused (hints.go).
 // It compares the events with the processes that run and the revision that answers (events.go), and the measured load
 // and the evidence of rollouts with the requests that it has sent (counts.go).
+// In a cluster, a node also breaks in part: a link, its disk, DNS, its relay or its drivers (half_broken.go).
 //
 // Every second history is a bad day (draw_bad_day.go). It has one service with data, and losses that stay (losses.go).
 // The operator then types what refusals and the status recommend (advice.go). These checks are about data:

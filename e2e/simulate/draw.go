@@ -32,6 +32,9 @@ type drawer struct {
 // isReleased omits what level 7 lacks. In the second half of each eight seeds, the operator obeys all hints.
 func Draw(seed uint64, isReleased bool) History {
 	h := drawSteps(seed, isReleased)
+	if h.Nodes > 1 && !h.IsBadDay && !isReleased {
+		h = withPartialFaults(h, seed)
+	}
 	if seed%8 >= 4 && !isReleased {
 		return withHints(h)
 	}

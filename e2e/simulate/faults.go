@@ -106,14 +106,14 @@ func (w *world) killProcess(ctx context.Context, id int) error {
 func (w *world) heal(ctx context.Context, _ string) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	if err := errors.Join(w.lab.Heal(ctx), w.healStorage()); err != nil {
+	if err := errors.Join(w.repairParts(ctx), w.lab.Heal(ctx), w.healStorage()); err != nil {
 		return err
 	}
 	var err error
 	for i, fault := range w.faults {
 		if fault == "pause" {
 			err = errors.Join(err, w.nodes[i].Continue())
-		} else if fault != "isolate" && fault != lost {
+		} else if fault != "isolate" && fault != halfBroken && fault != lost {
 			err = errors.Join(err, w.nodes[i].StartAgain(ctx))
 		}
 	}

@@ -194,7 +194,8 @@ func (p *player) obey(ctx context.Context, s Step) (result, error) {
 // isRefusal is false for a rollout that has begun and failed: the operator also declares programs that cannot serve.
 func isRefusal(r result) bool {
 	hasFailed := r.exit == exitFailed || r.exit == exitUsage || r.exit == exitDenied
-	return hasFailed && !strings.Contains(r.stdout, "rolled back: ")
+	hasBegun := strings.Contains(r.stdout, "rolled back: ") || strings.Contains(r.stderr, "more: instar rollout show ")
+	return hasFailed && !hasBegun
 }
 
 // withHints returns a history in which the operator types the hints after each step.

@@ -177,6 +177,10 @@ const (
 
 // operationOf returns the operation with the longest name that begins a step; nil: none.
 func operationOf(s Step) (found *operation) {
+	if i := slices.IndexFunc(partialFaults, func(o operation) bool { return o.name == s.Words[0] }); i >= 0 {
+		return &partialFaults[i]
+	}
+
 	for i := range operations {
 		o, name := &operations[i], strings.Fields(operations[i].name)
 		if slices.Equal(name, s.Words[:min(len(name), len(s.Words))]) && (found == nil || len(o.name) > len(found.name)) {

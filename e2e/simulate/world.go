@@ -43,6 +43,11 @@ type world struct {
 	full   map[int]bool // by the index of a node: its disk is full
 	isSlow bool
 	sent   ledger
+
+	names       *lab.Names // nil: the nodes have no host names
+	hasBadDisks bool
+	badDisks    []*lab.Disk
+	repairs     []func(context.Context) error // of partial faults
 }
 
 // start leaves a world that the caller must close, also after an error.
@@ -58,7 +63,13 @@ func (w *world) start(ctx context.Context, config *Config, h History) (err error
 		w.lab, err = lab.New(ctx, h.Nodes)
 	}
 	if err == nil {
+		err = w.prepareFaults(ctx, h)
+	}
+	if err == nil {
 		err = w.startNodes(ctx, h.Nodes)
+	}
+	if err == nil && w.hasBadDisks {
+		err = w.mountBadDisks(ctx)
 	}
 	for i := range w.nodes {
 		if err == nil && h.IsBadDay {
@@ -111,10 +122,15 @@ func (w *world) startNodes(ctx context.Context, count int) error {
 	if w.isSlow {
 		config += `volumes { bandwidth = "512KiB" }`
 	}
-	cluster, err := node.StartCluster(ctx, node.ClusterOptions{
+	options := node.ClusterOptions{
 		Bin: w.bin, Dir: w.dir, Voters: count, Host: w.lab.Address, Port: 4748, Wrap: w.enter, Config: config,
 		Member: `node_grace = "8s"`,
-	})
+	}
+	if w.names != nil {
+		options.Advertise = lab.HostName
+	}
+
+	cluster, err := node.StartCluster(ctx, options)
 	if cluster != nil {
 		w.nodes = cluster.Nodes
 	}
@@ -189,6 +205,7 @@ func (w *world) logs() (all string) {
 func (w *world) close() (err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
+	_ = w.repairParts(ctx) // nothing on a frozen disk can end; a fault that the end of the history has cut may fail
 	for i, n := range w.nodes {
 		// The teardown removes the control groups, which outlive the processes.
 		err = errors.Join(err, w.powerOff(ctx, i), n.Teardown(ctx))
@@ -198,6 +215,12 @@ func (w *world) close() (err error) {
 	}
 	for _, dir := range w.mounts {
 		err = errors.Join(err, unix.Unmount(dir, unix.MNT_DETACH))
+	}
+	for _, disk := range w.badDisks {
+		err = errors.Join(err, disk.Unmount())
+	}
+	if w.names != nil {
+		err = errors.Join(err, w.names.Close())
 	}
 	if w.lab != nil {
 		err = errors.Join(err, w.lab.Close())

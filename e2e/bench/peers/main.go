@@ -1,6 +1,6 @@
 // Command peers gives the same work to instar, and to Nomad with Traefik, in turn: a shop is deployed, replaced and
-// rolled back under load on one host, and loses one of three hosts. Both are judged by the answers that a customer
-// gets. The hosts are network namespaces without a way out.
+// rolled back under load on one host, and one of three hosts dies or hangs. Both are judged by the answers that a
+// customer gets. The hosts are network namespaces without a way out.
 package main
 
 import (
@@ -39,7 +39,7 @@ func main() {
 	flag.IntVar(&o.count, "count", 50, "how many instances the shop has")
 	flag.IntVar(&o.rounds, "rounds", 3, "how often each system runs; the median counts")
 	flag.DurationVar(&o.rest, "rest", 20*time.Second, "how long a system is watched at rest")
-	flag.BoolVar(&o.withDeath, "death", true, "also let one of three hosts die")
+	flag.BoolVar(&o.withDeath, "death", true, "also let one of three hosts die, and one hang")
 	report.ParseFlags("-count 3 -rounds 1 -rest 1s -death=false")
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := run(ctx, o)
@@ -64,6 +64,9 @@ func run(ctx context.Context, o options) error {
 			err := t.onHosts(ctx, 1, t.lifeOfAService)
 			if err == nil && o.withDeath {
 				err = t.onHosts(ctx, 3, t.deathOfAHost)
+			}
+			if err == nil && o.withDeath {
+				err = t.onHosts(ctx, 3, t.hangOfAHost)
 			}
 			if err != nil {
 				return fmt.Errorf("%s: %w", t.name, err)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -59,6 +60,23 @@ func (t *trial) lifeOfAService(ctx context.Context, s *site) error {
 }
 
 func (t *trial) deathOfAHost(ctx context.Context, s *site) error {
+	return t.lossOfAHost(ctx, s, "a host dies", func(host int) error {
+		return errors.Join(s.Unplug(ctx, host, true), s.Vanish(ctx, host))
+	})
+}
+
+// hangOfAHost stops all processes of a host. Its kernel still accepts their connections.
+func (t *trial) hangOfAHost(ctx context.Context, s *site) error {
+	return t.lossOfAHost(ctx, s, "a host hangs", func(host int) error {
+		pids, err := s.Processes(ctx, host)
+		for _, pid := range pids {
+			_ = syscall.Kill(pid, syscall.SIGSTOP) // it may have ended
+		}
+		return err
+	})
+}
+
+func (t *trial) lossOfAHost(ctx context.Context, s *site, work string, cause func(host int) error) error {
 	if err := t.timed(ctx, s, "deploy on three", "1", t.deploying("1")); err != nil {
 		return err
 	}
@@ -66,10 +84,13 @@ func (t *trial) deathOfAHost(ctx context.Context, s *site) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(s.Unplug(ctx, victim, true), s.Vanish(ctx, victim)); err != nil {
+	if err := cause(victim); err != nil {
 		return err
 	}
-	return t.underLoad(ctx, s, "a host dies", "1", func(context.Context) error { return nil })
+
+	// A system cannot clear up while a part of it is stopped.
+	err = t.underLoad(ctx, s, work, "1", func(context.Context) error { return nil })
+	return errors.Join(err, s.Vanish(ctx, victim))
 }
 
 func (t *trial) deploying(version string) func(context.Context) error {

@@ -1,37 +1,33 @@
 package harness
 
 import (
-	"context"
-	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"sync"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/instarhq/instar/e2e/lib/lab"
 	"github.com/instarhq/instar/e2e/lib/need"
 	"github.com/instarhq/instar/e2e/lib/node"
 )
 
-// Disk is a loop file system that a test has made, and may break.
+// Disk is a file system that a test has made, and may break.
 type Disk struct {
-	t   *testing.T
-	dir string // only this file sets it, so no test can freeze a file system of the machine
+	t    *testing.T
+	disk *lab.Disk
 }
+
+// dataDisks has the disks of MountDataDirs, by their directories.
+var dataDisks sync.Map
 
 // MountDisk mounts a new ext4 on a directory until the end of the test.
 func MountDisk(t *testing.T, dir string) Disk {
 	t.Helper()
 	need.Program(t, "mkfs.ext4")
-	image := filepath.Join(t.TempDir(), "disk.img")
-	FailOn(t, os.MkdirAll(dir, 0o711))
-	Execute(t, "truncate", "-s", "1G", image)
-	Execute(t, "mkfs.ext4", "-q", image)
-	Execute(t, "mount", "-o", "loop,errors=remount-ro", image, dir)
-	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
-	FailOn(t, errors.Join(os.Remove(filepath.Join(dir, "lost+found")), os.Chmod(dir, 0o711)))
-	return Disk{t, dir}
+	disk, err := lab.MountDisk(t.Context(), filepath.Join(t.TempDir(), "disk.img"), dir)
+	FailOn(t, err)
+	t.Cleanup(func() { _ = disk.Unmount() })
+	return Disk{t, disk}
 }
 
 // MountDataDirs puts the data directory of each voter on a disk of its own. Call it before the cluster starts.
@@ -42,8 +38,9 @@ func MountDataDirs(t *testing.T, o *node.ClusterOptions) {
 	t.Cleanup(func() { _ = os.RemoveAll(root) }) // only empty directories are left
 
 	for _, name := range []string{"n1", "n2", "n3"} {
-		disk := MountDisk(t, filepath.Join(root, name))
-		FailOn(t, os.Symlink(disk.dir, filepath.Join(o.Dir, name)))
+		dir := filepath.Join(root, name)
+		dataDisks.Store(dir, MountDisk(t, dir).disk)
+		FailOn(t, os.Symlink(dir, filepath.Join(o.Dir, name)))
 	}
 }
 
@@ -52,23 +49,32 @@ func DataDisk(t *testing.T, n *node.Node) Disk {
 	t.Helper()
 	dir, err := os.Readlink(n.DataDir())
 	FailOn(t, err)
-	return Disk{t, dir}
+	stored, _ := dataDisks.Load(dir)
+	disk, isMounted := stored.(*lab.Disk)
+	if !isMounted {
+		t.Fatalf("%s is no disk of MountDataDirs", dir)
+	}
+	return Disk{t, disk}
 }
 
 // Freeze makes every write hang in the kernel, until Thaw or the end of the test.
 func (d Disk) Freeze() {
 	d.t.Helper()
 	d.t.Cleanup(d.Thaw)
-	Execute(d.t, "fsfreeze", "--freeze", d.dir)
+	FailOn(d.t, d.disk.Freeze(d.t.Context()))
 }
 
 // Thaw lets the writes go on. It does nothing if the disk is not frozen.
-func (d Disk) Thaw() {
-	_ = exec.CommandContext(context.Background(), "fsfreeze", "--unfreeze", d.dir).Run()
-}
+func (d Disk) Thaw() { d.disk.Thaw() }
 
 // Abort makes the file system read-only, as ext4 does after an error of its device.
 func (d Disk) Abort() {
 	d.t.Helper()
-	Execute(d.t, "mount", "-o", "remount,abort", d.dir)
+	FailOn(d.t, d.disk.Abort(d.t.Context()))
+}
+
+// Repair mounts the disk again, as a restart of its machine would.
+func (d Disk) Repair() {
+	d.t.Helper()
+	FailOn(d.t, d.disk.Repair(d.t.Context()))
 }

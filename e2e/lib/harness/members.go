@@ -22,8 +22,9 @@ const MembersLimit = 10 * time.Minute
 // Members is a cluster of three voters. Their proxies have different names: edge1, edge2, edge3.
 type Members struct {
 	*node.Cluster
-	Hosts *lab.Lab // the hosts; there is room for one more
-	Dial  Dialer   // connects from the network of the clients
+	Hosts *lab.Lab   // the hosts; there is room for one more
+	Dial  Dialer     // connects from the network of the clients
+	DNS   *lab.Names // of the hosts; nil without WithHostNames
 }
 
 // NewMembers runs each voter on its own host.
@@ -58,17 +59,31 @@ func NewMembersBy(
 			t.Error(err)
 		}
 	})
-	c := startMembers(ctx, t, bin, append([]func(*node.ClusterOptions){func(o *node.ClusterOptions) {
+
+	var names *lab.Names
+	c := startMembers(ctx, t, bin, func(o *node.ClusterOptions) {
 		o.Host, o.Port = hosts.Address, 4748
 		o.Wrap = func(i int, command []string) []string { return wrap(hosts, i, command) }
-	}}, change...)...)
+		for _, apply := range change {
+			apply(o)
+		}
+
+		if o.Advertise != nil {
+			names, err = hosts.ServeNames(ctx)
+			FailOn(t, err)
+			t.Cleanup(func() { FailOn(t, names.Close()) })
+		}
+	})
 	t.Cleanup(func() {
 		if err := hosts.Heal(context.Background()); err != nil {
 			t.Error(err)
 		}
 	})
-	return &Members{Cluster: c, Hosts: hosts, Dial: hosts.Dial}, ctx
+	return &Members{Cluster: c, Hosts: hosts, Dial: hosts.Dial, DNS: names}, ctx
 }
+
+// WithHostNames lets each member advertise a name that only DNS knows.
+func WithHostNames(_ *testing.T, o *node.ClusterOptions) { o.Advertise = lab.HostName }
 
 // Neighbours runs all voters on this machine, with its loopback interface.
 func Neighbours(t *testing.T, change ...func(*node.ClusterOptions)) (*Members, context.Context) {

@@ -23,6 +23,8 @@ type ClusterOptions struct {
 	Workers int
 	// Host returns the IP address of node i, starting with 1; nil: 127.0.0.i.
 	Host func(i int) string
+	// Advertise returns the host name under which the others reach node i. nil: its IP address.
+	Advertise func(i int) string
 	// Port is the port of the cluster address on each host; 0: a free one.
 	Port int
 	// API is the port of the API with TLS on each host; 0: only the unix socket.
@@ -168,12 +170,17 @@ func (c *Cluster) configuration(i int) (string, error) {
 	if c.options.API != 0 {
 		api = fmt.Sprintf("api {\n  listen = \"%s:%d\"\n}\n", c.options.Host(i), c.options.API)
 	}
+	member := c.options.Member
+	if c.options.Advertise != nil {
+		_, port, _ := strings.Cut(address, ":")
+		member += fmt.Sprintf("\n  advertise = \"%s:%s\"", c.options.Advertise(i), port)
+	}
 	targets := c.options.Config
 	if c.options.NodeConfig != nil {
 		targets = c.options.NodeConfig(i)
 	}
 	return fmt.Sprintf("node {\n  name = \"n%d\"\n}\ncluster {\n  name   = \"test\"\n  listen = %q\n  %s\n}\n%s%s\n",
-		i, address, c.options.Member, api, strings.ReplaceAll(targets, "ADDRESS", c.options.Host(i))), nil
+		i, address, member, api, strings.ReplaceAll(targets, "ADDRESS", c.options.Host(i))), nil
 }
 
 // Join adds a node to the cluster, and returns when it is ready.
