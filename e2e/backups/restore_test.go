@@ -95,7 +95,7 @@ func TestRestoreInPlace(t *testing.T) {
 	customers := c.Customers(0.2)
 
 	c.Must("snapshot", "restore", file, "-yes")
-	if status, err := c.Node.API.Status(t.Context()); err != nil || !strings.Contains(status.Origin, "/2.") {
+	if status, err := c.Node.API.Status(t.Context()); err != nil || !strings.HasSuffix(status.Origin, "/2") {
 		t.Errorf("the status has the origin %q, %v; want generation 2", status.Origin, err)
 	}
 	c.Await("what is found", func() bool {

@@ -73,6 +73,11 @@ func (s *scheduler) run(ctx context.Context, jobs []job) (outcome, error) {
 	var failure error
 	hasRoom := false // for one more job
 	for {
+		// A failure needs its verdict, also after the budget.
+		if s.isOver() {
+			s.queue = slices.DeleteFunc(s.queue, func(a attempt) bool { return !a.isSecond })
+		}
+
 		if ctx.Err() == nil && s.canBegin(hasRoom) {
 			next := s.queue[0]
 			s.queue, s.running[next.String()] = s.queue[1:], next
@@ -110,11 +115,6 @@ func (s *scheduler) canBegin(hasRoom bool) bool {
 		return false
 	}
 	next := s.queue[0]
-
-	// A failure needs its verdict, also after the budget.
-	if !next.isSecond && s.isOver() {
-		return false
-	}
 
 	for _, other := range s.running {
 		if other.isAlone || next.isAlone {
@@ -162,7 +162,7 @@ func (s *scheduler) judge(e ended) error {
 	case e.err != nil && !e.isSecond:
 		s.say("FAIL %s (%.0f s); it runs once more, alone\n%s", e.job, seconds, e.output)
 		e.isAlone, e.isSecond = true, true
-		s.queue = slices.Insert(s.queue, 0, e.attempt)
+		s.queueSecond(e.attempt)
 
 	case e.err != nil:
 		s.say("FAIL %s (%.0f s), for the second time\n%s", e.job, seconds, e.output)
@@ -176,6 +176,16 @@ func (s *scheduler) judge(e ended) error {
 		}
 	}
 	return s.record(e.job, e.result)
+}
+
+// queueSecond puts a second attempt first if its failure would end the run. Otherwise it joins the other lone jobs at
+// the end, because each one in between has to wait until all places are empty.
+func (s *scheduler) queueSecond(a attempt) {
+	if s.stopsAtFailure {
+		s.queue = slices.Insert(s.queue, 0, a)
+	} else {
+		s.queue = append(s.queue, a)
+	}
 }
 
 // say prints a line with the time since the start.

@@ -109,13 +109,14 @@ func TestScheduler(t *testing.T) {
 			attempts: "a@0 a@3 b@0", last: "FAIL a\n1 passed, 1 failed, 0 skipped\n",
 		},
 		"a second failure does not end a soak": {
-			script: "a:1:ff b:3:p c:1:p", attempts: "a@0 a@3 b@0 c@4", last: "FAIL a\n2 passed, 1 failed, 0 skipped\n",
+			script: "a:1:ff b:3:p c:1:p", attempts: "a@0 a@3 b@0 c@1", last: "FAIL a\n2 passed, 1 failed, 0 skipped\n",
 		},
 		"a skip does not make up for a failure": {
 			script: "a:1:fs", attempts: "a@0 a@1", last: "FAIL a\n0 passed, 1 failed, 0 skipped\n",
 		},
 		"a failure gets its verdict after the budget and the overtime": {
-			script: "a:7:ff", budget: 5 * time.Minute, attempts: "a@0 a@7", last: "FAIL a\n0 passed, 1 failed, 0 skipped\n",
+			script: "a:7:ff b:6:p c:1:p", budget: 5 * time.Minute,
+			attempts: "a@0 a@7 b@0", last: "FAIL a\n1 passed, 1 failed, 0 skipped\n",
 		},
 		"an interrupt is no failure of a test": {
 			script: "a:1:p b:9:p c:9:p d:1:p", interrupt: 2 * time.Minute,
