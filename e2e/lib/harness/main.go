@@ -95,6 +95,11 @@ func configure() (err error) {
 // holds for all subjects together, and a test that is not parallel runs alone. Closing the file ends the turn.
 func awaitTurn() (*os.File, error) {
 	path := filepath.Join(os.TempDir(), fmt.Sprint("instar-test-turn-", os.Geteuid()))
+	if need.IsScheduled() {
+		// The turn only guards the build. That with the race detector takes minutes, and concerns no other test.
+		path += fmt.Sprint("-race-", soak.Race())
+	}
+
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_RDONLY, 0o600)
 	if err != nil {
 		return nil, err
