@@ -60,8 +60,8 @@ func TestASoakGoesOn(t *testing.T) {
 		t.Errorf("passed, failed, skipped and printed failures: %s\n%s", got, &printed)
 	}
 	for version, want := range map[string]string{
-		"one": "[e2e/a TestWaits e2e/a TestFails e2e/a TestSkips]",
-		"two": "[e2e/a TestWaits e2e/a TestFails e2e/a TestPasses e2e/a TestSkips]",
+		"one": "[e2e/a TestWaits e2e/a TestSkips e2e/a TestFails]",
+		"two": "[e2e/a TestWaits e2e/a TestPasses e2e/a TestSkips e2e/a TestFails]",
 	} {
 		next, err := openLedger(ledgerFile, keys(version))
 		failOn(t, err)
