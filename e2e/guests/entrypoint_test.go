@@ -8,17 +8,24 @@ import (
 )
 
 // wholeSystem is a project whose ENTRYPOINT prepares a service of systemd, and then executes init. That service does
-// not start without the page, so it must come second.
+// not start without the page, so it must come second. The page is in a volume at /tmp. This image makes systemd empty
+// /tmp late in the boot, and delete files of any age afterwards.
 var wholeSystem = map[string]string{
 	"Dockerfile": `FROM instar-site
 USER root
 COPY entry /
 COPY page.service /etc/systemd/system/
-RUN systemctl enable page
+COPY late.conf /etc/systemd/system/systemd-tmpfiles-setup.service.d/
+RUN systemctl enable page && printf 'D /tmp 1777 - - 0\nd /tmp/made\n' >/etc/tmpfiles.d/tmp.conf
+SHELL ["/bin/bash", "-o", "pipefail", "-c"]
 ENTRYPOINT ["sh", "/entry"]
-CMD ["/sbin/init"]
+CMD /sbin/init
 `,
-	"entry": `sleep 20; echo "$WORD" >/srv/word; exec "$@"`,
+	"entry": `echo "$WORD" >/tmp/made/word; systemd-tmpfiles --clean; sleep 20; ln -s /tmp/made/word /srv; exec "$@"`,
+	"late.conf": `[Service]
+ExecStartPre=sleep 20
+ExecStart=systemd-tmpfiles --remove --prefix=/tmp
+`,
 	"page.service": `[Unit]
 ConditionPathExists=/srv/word
 [Service]
@@ -32,6 +39,7 @@ WantedBy=multi-user.target
   }
   compute "libvirt" {}
   env = { WORD = "prepared" }
+  volume "tmp" { path = "/tmp" }
   port "http" { number = 8080 }
   health "http" {
     path    = "/word"

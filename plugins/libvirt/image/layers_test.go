@@ -54,6 +54,7 @@ var system = layer(
 	file("lib/systemd/systemd", ""), special(tar.TypeSymlink, "sbin/init", "/lib/systemd/systemd"),
 	file("lib/systemd/systemd-logind", ""), file("lib/systemd/systemd-networkd", ""),
 	file("lib/systemd/systemd-resolved", ""),
+	file("var/lib/systemd/random-seed", "of the build"), file("var/lib/systemd/credential.secret", "of the build"),
 )
 
 func configOf(user string, layers ...[]byte) []byte {
@@ -121,6 +122,8 @@ func TestDiskHasTheFilesOfTheLayers(t *testing.T) {
 		{"stat /app/old/x", "not found"},
 		{"stat /app/device", "not found"},
 		{"stat /var/lib/dbus/machine-id", "not found"},
+		{"stat /var/lib/systemd/random-seed", "not found"},
+		{"stat /var/lib/systemd/credential.secret", "not found"},
 		{"stat /", "Mode: 0755"},
 	} {
 		if got := debugfs(i.Disk, c[0]); !strings.Contains(got, c[1]) || strings.Contains(got, "of-node") {

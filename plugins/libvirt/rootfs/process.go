@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -48,7 +49,7 @@ func (t *tree) readProcess(c *oci.ImageConfig) (*Process, error) {
 	}
 
 	// systemd is running already. The shell of a base image would end at once, and the guest with it.
-	if isInit(slices.Concat(p.Entrypoint, p.Command)) || isInit(p.Entrypoint) {
+	if p.startsInit() {
 		p.Entrypoint, p.Command = nil, nil
 	}
 	if len(p.Entrypoint) == 0 && isShell(p.Command) {
@@ -79,6 +80,10 @@ func (t *tree) readProcess(c *oci.ImageConfig) (*Process, error) {
 // Commands returns what a guest runs before the services of its image, and what it runs beside them. Both may be empty.
 // A command of the service replaces CMD.
 func (p *Process) Commands(command []string) (setup, program []string) {
+	// A disk that was made by instar 1.0.0 may have such an ENTRYPOINT.
+	if p.startsInit() {
+		p = &Process{}
+	}
 	if len(command) == 0 {
 		command = p.Command
 	}
@@ -96,14 +101,22 @@ func (p *Process) Commands(command []string) (setup, program []string) {
 	return slices.Concat(p.Entrypoint, []string{"/bin/true"}), nil
 }
 
-func isShellForm(command []string) bool {
-	return len(command) == 3 && command[1] == "-c" && isShell(command[:1])
+func (p *Process) startsInit() bool {
+	return isInit(slices.Concat(p.Entrypoint, p.Command)) || isInit(p.Entrypoint)
 }
 
-// isInit also knows the shell form of a Dockerfile: CMD /sbin/init.
+// shellPrefix matches what SHELL puts before a command in the shell form, such as /bin/bash -o pipefail -c.
+var shellPrefix = regexp.MustCompile(
+	`^((\S*/)?(env|busybox) )?(\S*/)?(ba|da|a|k|z)?sh( [-+]\w*[oO] \w+| [-+][-\w]+)* -[a-z]*c[a-z]*$`)
+
+func isShellForm(command []string) bool {
+	return len(command) > 0 && shellPrefix.MatchString(strings.Join(command[:len(command)-1], " "))
+}
+
+// isInit also knows the shell form of a Dockerfile: CMD /sbin/init, or CMD exec /sbin/init.
 func isInit(command []string) bool {
 	if isShellForm(command) {
-		command = strings.Fields(command[2])
+		command = strings.Fields(strings.TrimPrefix(command[len(command)-1], "exec "))
 	}
 	inits := []string{"/sbin/init", "/lib/systemd/systemd", "/bin/systemd"}
 	return len(command) > 0 && slices.Contains(inits, strings.TrimPrefix(command[0], "/usr"))

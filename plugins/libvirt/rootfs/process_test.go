@@ -23,6 +23,12 @@ func TestCommands(t *testing.T) {
 		{"/entry", "app", "/sbin/init", "[/entry /bin/true] []"},
 		{"/entry", "/sbin/init", "app", "[] [/entry app]"},
 		{"/bin/sh,-c,app", "/sbin/init", "", "[] [/bin/sh -c app /sbin/init]"},
+		{"", "/bin/bash,-o,pipefail,-c,/sbin/init", "", "[] []"},
+		{"", "/usr/bin/env,bash,--login,-euxo,pipefail,-ec,exec /sbin/init", "", "[] []"},
+		{"/bin/dash,-e,-c,/sbin/init", "/bin/dash,-e,-c,other", "app", "[] [app]"},
+		{"sh,/entry", "/bin/bash,-e,-c,/sbin/init", "", "[sh /entry /bin/true] []"},
+		{"/bin/bash,-e,-c,app", "/sbin/init", "", "[] [/bin/bash -e -c app /sbin/init]"},
+		{"", "wc,-c,/sbin/init", "", "[] [wc -c /sbin/init]"},
 	} {
 		p, err := (&tree{dir: t.TempDir()}).readProcess(&oci.ImageConfig{Entrypoint: words(c.entrypoint), Cmd: words(c.cmd)})
 		if err != nil {
@@ -31,5 +37,12 @@ func TestCommands(t *testing.T) {
 		if got := fmt.Sprint(p.Commands(words(c.ofService))); got != c.want {
 			t.Errorf("%+v: got %s", c, got)
 		}
+	}
+}
+
+func TestInitInAStoredEntrypoint(t *testing.T) {
+	stored := &Process{Entrypoint: []string{"/bin/bash", "-e", "-c", "/sbin/init"}}
+	if got := fmt.Sprint(stored.Commands(nil)); got != "[] []" {
+		t.Errorf("got %s", got)
 	}
 }

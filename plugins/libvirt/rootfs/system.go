@@ -81,6 +81,7 @@ var additions = []struct{ path, file, link string }{
 	{path: units + "instar-run.service", file: "instar-run.service"},
 	{path: units + "sysinit.target.requires/instar-prepare.service", link: "../instar-prepare.service"},
 	{path: units + "multi-user.target.wants/instar-run.service", link: "../instar-run.service"},
+	{path: units + "systemd-tmpfiles-setup.service.d/instar.conf", file: "tmpfiles.conf"},
 
 	// An engine would provide these.
 	{path: "etc/hosts", file: "hosts"},
@@ -90,6 +91,10 @@ var additions = []struct{ path, file, link string }{
 	// Each guest makes its own id, unless it finds that of D-Bus.
 	{path: "etc/machine-id"},
 	{path: "var/lib/dbus/.wh.machine-id"},
+
+	// An image has these secrets of one machine if it was made from a system that has run.
+	{path: "var/lib/systemd/.wh.random-seed"},
+	{path: "var/lib/systemd/.wh.credential.secret"},
 
 	// With this file, systemd would take the machine for a container.
 	{path: ".wh..dockerenv"},
@@ -124,7 +129,10 @@ func (t *tree) addUnits(ctx context.Context) error {
 // KernelArgs returns the arguments with which such a disk boots. Only user data needs cloud-init, which then starts the
 // command itself, after its own work.
 func KernelArgs(hasUserData bool) string {
-	const always = "root=/dev/vda rootfstype=ext4 rw fsck.mode=skip noresume quiet systemd.show_status=no "
+	// As under Docker, each user may bind any port and send pings, and /tmp is that of the image.
+	const asInContainer = `sysctl.net.ipv4.ip_unprivileged_port_start=0 sysctl.net.ipv4.ping_group_range="0 2147483647" ` +
+		"systemd.mask=tmp.mount "
+	const always = "root=/dev/vda rootfstype=ext4 rw fsck.mode=skip noresume quiet systemd.show_status=no " + asInContainer
 	if hasUserData {
 		return always + "systemd.mask=instar-run.service"
 	}

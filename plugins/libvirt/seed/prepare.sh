@@ -18,6 +18,17 @@ set_hostname() { # NAME
   echo "127.0.1.1 $1" >>/etc/hosts
 }
 
+# At boot, systemd empties /tmp and other folders. It must not find a volume or a file of the instance there.
+await_tmpfiles() {
+  [ ! -d /run/systemd/system ] || systemctl start systemd-tmpfiles-setup.service || true
+}
+
+# Each day, systemd deletes old files in /tmp and /var/tmp. It does not enter a volume that is mounted further down.
+keep_old_files() { # PATH
+  mkdir -p /run/tmpfiles.d
+  printf 'x %s/*\nx %s/.*\n' "$1" "$1" >>/run/tmpfiles.d/instar.conf
+}
+
 # A new volume belongs to root. With USER, it gets the owner that the image has at its path, or else that user. With
 # "all", the user also gets a volume that root has filled.
 mount_volume() { # TAG PATH OPTIONS [USER all|empty]

@@ -57,18 +57,23 @@ func execScript(p *rootfs.Process, command []string, hostname string) string {
 	}
 	_, others := imageEnv(p)
 
+	words := slices.Concat(env, []string{"--"}, others, becomeUser(p), command)
+	return fmt.Sprintf(`/bin/mkdir -p %[1]s && cd %[1]s || exit 125
+[ -n "${HOME+set}" ] || HOME=%s
+[ -n "${HOSTNAME+set}" ] || HOSTNAME=%s
+exec %s
+`, quote(p.Dir), quote(p.Home), quote(hostname), quoteAll(words))
+}
+
+// becomeUser returns the prefix that runs a command as the user of an image.
+func becomeUser(p *rootfs.Process) []string {
 	groups := fmt.Sprint("--groups=+", p.GID)
 	for _, group := range p.Groups {
 		groups += fmt.Sprint(",+", group)
 	}
 
 	// Every system has chroot of coreutils, which here only changes the user. The PATH of the image may have anything.
-	become := []string{"/usr/sbin/chroot", "--skip-chdir", "--userspec=" + ownerOf(p), groups, "/"}
-	return fmt.Sprintf(`/bin/mkdir -p %[1]s && cd %[1]s || exit 125
-[ -n "${HOME+set}" ] || HOME=%s
-[ -n "${HOSTNAME+set}" ] || HOSTNAME=%s
-exec %s
-`, quote(p.Dir), quote(p.Home), quote(hostname), quoteAll(slices.Concat(env, []string{"--"}, others, become, command)))
+	return []string{"/usr/sbin/chroot", "--skip-chdir", "--userspec=" + ownerOf(p), groups, "/"}
 }
 
 // ownerOf returns the user of a process for chown. The plus says that it is a number.

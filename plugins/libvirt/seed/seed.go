@@ -26,6 +26,8 @@ import (
 var (
 	//go:embed prepare.sh
 	prepareScript string
+	//go:embed container.sh
+	containerScript string
 	//go:embed run.sh
 	runScript string
 	//go:embed ports.sh
@@ -36,6 +38,9 @@ var (
 const maxValue = 128<<10 - 1
 
 var variableName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
+
+// temporaryDirs are the directories in which systemd deletes old files.
+var temporaryDirs = []string{"/tmp", "/var/tmp"}
 
 // Seed has the files of the disk by name. They may contain secrets.
 type Seed map[string][]byte
@@ -115,9 +120,15 @@ func checkValue(value string) error {
 
 func (s Seed) addMounts(spec sdk.InstanceSpec, p *rootfs.Process) error {
 	script := []byte(prepareScript)
-	if p != nil {
-		script = fmt.Appendf(script, "set_hostname %s\n", quote(hostnameOf(spec.ID)))
+	switch {
+	case p != nil:
+		script = fmt.Appendf(script, "%sset_hostname %s\nrestore_run %s\n",
+			containerScript, quote(hostnameOf(spec.ID)), quoteAll(becomeUser(p)))
+	case len(spec.Volumes)+len(spec.Mounts) > 0:
+		script = append(script, "await_tmpfiles\n"...)
 	}
+
+	hasOnlyServices := p != nil && s["command"] == nil
 	for n, v := range spec.Volumes {
 		path := strings.TrimPrefix(v.Path, "/")
 		if !isInside(path) {
@@ -128,6 +139,13 @@ func (s Seed) addMounts(spec sdk.InstanceSpec, p *rootfs.Process) error {
 			options = "ro"
 		}
 		script = fmt.Appendf(script, "mount_volume %s %s %s%s\n", VolumeTag(n), quote("/"+path), options, volumeOwner(p, v))
+
+		if dir := filepath.Join("/", path); p == nil && slices.Contains(temporaryDirs, dir) {
+			script = fmt.Appendf(script, "keep_old_files %s\n", dir)
+		}
+		if hasOnlyServices && !v.ReadOnly {
+			script = fmt.Appendf(script, "create_tmpfiles %s\n", quote("/"+path))
+		}
 	}
 	for n, m := range spec.Mounts {
 		if !isInside(m.Path) {
