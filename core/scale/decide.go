@@ -12,6 +12,8 @@ import (
 type Sample struct {
 	At       time.Time
 	Readings []Reading // one for each target, then one for each step, in declared order
+	// MayServe means that requests arrived or were in flight, or that this is unknown.
+	MayServe bool
 }
 
 // Input is all that a decision depends on.

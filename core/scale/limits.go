@@ -71,8 +71,12 @@ func windowExtremes(in *Input) (least, most *core.ScalePast) {
 	smallest := newStabilization(in, spec.Out.Window.Std(), func(a, b int) bool { return a < b })
 	greatest := newStabilization(in, spec.In.Window.Std(), func(a, b int) bool { return a > b })
 	readings := make([]Reading, len(spec.Targets)+len(spec.Steps))
+	var served time.Time
 	for i := range in.Samples {
 		s := &in.Samples[i]
+		if s.MayServe && (s.At.Equal(in.At) || s.At.After(greatest.from)) {
+			served = s.At
+		}
 		if !s.At.Before(in.At) || len(s.Readings) != len(readings) {
 			continue
 		}
@@ -93,6 +97,11 @@ func windowExtremes(in *Input) (least, most *core.ScalePast) {
 	greatest.fillGap(in.At)
 	if in.Woken.After(greatest.from) { // no sample has the request that waited for the first instance
 		greatest.consider(in.Woken, 1)
+	}
+
+	// Without a target, no reading asks for the last instance. It would stop under its clients, and be woken again.
+	if !served.IsZero() {
+		greatest.consider(served, 1)
 	}
 	return smallest.extreme, greatest.extreme
 }

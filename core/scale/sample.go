@@ -85,6 +85,8 @@ func (p *Population) At(at time.Time) Sample {
 	weighPartialTicks(seen)
 	idle, busy := isIdle(seen), hasRequests(seen)
 	s := Sample{At: at, Readings: make([]Reading, len(p.Spec.Targets)+len(p.Spec.Steps))}
+	// A target or a step reports a gap itself, in its reading.
+	s.MayServe = busy || len(s.Readings) == 0 && p.partial(at) != ""
 	for i := range s.Readings {
 		r := &s.Readings[i]
 		_, m := measuredAt(p.Spec, i)
