@@ -133,6 +133,9 @@ type Assessment struct {
 	// Unknown has reasons why Vulnerabilities may be incomplete: no bill, no advisories for its distribution, unreadable
 	// records. Empty: it is complete.
 	Unknown []string `json:"unknown,omitempty"`
+	// Sources has, for each type of package, the names of the sets with advisories for those packages of the artifact.
+	// Empty: any set may have some. Since LevelOutcomes.
+	Sources map[string][]string `json:"sources,omitempty"`
 }
 
 // MatchingObject is the id of the only Matching object.

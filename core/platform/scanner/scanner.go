@@ -112,10 +112,18 @@ func decode(out io.Reader, most int64, v any) error {
 	return nil
 }
 
+// Findings are the findings of a subject, with the advisories that they rest on.
+type Findings struct {
+	scan.Findings
+	// Sources has, for each type of package, the positions of the folders that have advisories for those packages of the
+	// subject. A scanner need not report them.
+	Sources map[string][]int `json:"sources,omitempty"`
+}
+
 // Match compares subjects with advisories in directories that Advisories has created. subjects calls its argument for
 // each subject, and found is called for each result, in the same order. An error of either function ends the call.
 func (s *Scanner) Match(
-	ctx context.Context, folders []string, subjects func(func(scan.Subject) error) error, found func(scan.Findings) error,
+	ctx context.Context, folders []string, subjects func(func(scan.Subject) error) error, found func(Findings) error,
 ) error {
 	args := []string{"match"}
 	for _, folder := range folders {
@@ -128,7 +136,7 @@ func (s *Scanner) Match(
 	}
 	return s.run(ctx, in, func(out io.Reader) error {
 		for decoder := json.NewDecoder(out); ; {
-			var f scan.Findings
+			var f Findings
 			err := decoder.Decode(&f)
 			if errors.Is(err, io.EOF) {
 				return nil

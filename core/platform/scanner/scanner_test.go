@@ -108,7 +108,7 @@ func TestCallerEnds(t *testing.T) {
 		cancel()
 		<-ctx.Done()
 		return nil
-	}, func(scan.Findings) error { return nil })
+	}, func(Findings) error { return nil })
 	if !errors.Is(err, context.Canceled) {
 		t.Errorf("it ends with %v", err)
 	}

@@ -1,6 +1,7 @@
 package vulnerabilities
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -75,12 +76,16 @@ func Uncompared(r state.Reader) (names []string) {
 	return names
 }
 
-// dataOf returns the latest change in the oldest advisories that artifacts were compared with. Vulnerabilities that
-// were published later are not known.
-func dataOf(r state.Reader) time.Time {
-	newest, _ := state.Matchings.Get(r, core.MatchingObject)
+// dataOf returns the latest change in the oldest of some sets of advisories; without names, of all that artifacts were
+// compared with. Vulnerabilities that were published later are not known.
+func dataOf(r state.Reader, names []string) time.Time {
+	if len(names) == 0 {
+		newest, _ := state.Matchings.Get(r, core.MatchingObject)
+		names = slices.Collect(maps.Keys(newest.Advisories))
+	}
+
 	var oldest time.Time
-	for name := range newest.Advisories {
+	for _, name := range names {
 		if s, there := state.Advisories.Get(r, name); there && s.HasAdvisories() {
 			oldest = earlier(oldest, s.Built)
 		}

@@ -2,6 +2,7 @@ package vulnerabilities
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -25,7 +26,7 @@ func View(r state.Reader, f Filter, now time.Time) core.Vulnerabilities {
 		names: map[string]string{}, found: map[string]*core.VulnerabilityView{}, places: map[place]int{},
 	}
 	newest, _ := state.Matchings.Get(r, core.MatchingObject)
-	b.matched, b.data = newest.At, dataOf(r)
+	b.matched = newest.At
 	out := core.Vulnerabilities{Artifacts: []core.ArtifactView{}, Sources: []core.AdvisorySource{}, Deadlines: b.deadlines}
 	for _, s := range state.Advisories.All(r) {
 		out.Sources = append(out.Sources, s)
@@ -57,7 +58,6 @@ type builder struct {
 	deadlines core.PatchDeadlines
 	decisions Decisions
 	matched   time.Time         // time of the last comparison of all artifacts with all advisories
-	data      time.Time         // age of the advisories
 	names     map[string]string // the CVE by other ids in lower case; empty: several CVEs have the id
 	found     map[string]*core.VulnerabilityView
 	places    map[place]int // index of the rows in a vulnerability's services
@@ -156,22 +156,32 @@ func (b *builder) artifact(a *core.ArtifactView) {
 	if !assessed {
 		return
 	}
-	a.Assessed, a.Data = assessment.At, b.data
+	a.Assessed = assessment.At
 	if b.matched.After(a.Assessed) {
 		a.Assessed = b.matched
 	}
+
+	// A set of advisories for Go says nothing about the age of those for Debian.
+	a.Data = dataOf(b, slices.Concat(slices.Collect(maps.Values(assessment.Sources))...))
+	dates := map[string]time.Time{}
+	for kind, names := range assessment.Sources {
+		dates[kind] = dataOf(b, names)
+	}
+
 	all := inService(b, &from, &assessment)
 	a.Open = len(b.decisions.Open(a.Service, all))
 	for i := range all {
-		b.add(a, &all[i], nil)
+		b.add(a, &all[i], nil, dates)
 	}
 	for i := range assessment.NotAffected {
-		b.add(a, &assessment.NotAffected[i].Vulnerability, &assessment.NotAffected[i])
+		b.add(a, &assessment.NotAffected[i].Vulnerability, &assessment.NotAffected[i], dates)
 	}
 }
 
-// add adds a finding to the group of its vulnerability.
-func (b *builder) add(a *core.ArtifactView, v *core.Vulnerability, excluded *core.Exclusion) {
+// add adds a finding to the group of its vulnerability. dates has the dates of the advisories by type of package.
+func (b *builder) add(
+	a *core.ArtifactView, v *core.Vulnerability, excluded *core.Exclusion, dates map[string]time.Time,
+) {
 	if b.filter.ID != "" && !v.IsCalled(b.filter.ID) && !strings.EqualFold(b.nameOf(v), b.filter.ID) {
 		return
 	}
@@ -192,7 +202,7 @@ func (b *builder) add(a *core.ArtifactView, v *core.Vulnerability, excluded *cor
 	row := core.AffectedService{
 		Service: a.Service, Node: a.Node, Revisions: a.Revisions, Driver: a.Driver, Digest: a.Digest,
 		Package: v.Package, Version: v.Version, Type: v.Type, Fixed: v.Fixed,
-		Instances: a.Instances, Since: v.Since, Assessed: a.Assessed, Data: a.Data,
+		Instances: a.Instances, Since: v.Since, Assessed: a.Assessed, Data: cmp.Or(dates[v.Type], a.Data),
 	}
 	if excluded != nil {
 		row.Status, row.Excluded = core.VulnerabilityNotAffected, excluded

@@ -63,10 +63,15 @@ func packageURLs(reference string) []string {
 func (m *Matcher) reports(about artifact) []advisories.Report {
 	var out []advisories.Report
 	for i := range m.sources {
-		for _, r := range m.sources[i].Reports {
-			if slices.ContainsFunc(r.Digests, func(digest string) bool { return slices.Contains(about.digests, digest) }) {
-				out = append(out, r)
-			}
+		out = append(out, about.reportsIn(&m.sources[i])...)
+	}
+	return out
+}
+
+func (a artifact) reportsIn(source *advisories.Source) (out []advisories.Report) {
+	for _, r := range source.Reports {
+		if slices.ContainsFunc(r.Digests, func(digest string) bool { return slices.Contains(a.digests, digest) }) {
+			out = append(out, r)
 		}
 	}
 	return out

@@ -30,16 +30,16 @@ type Matcher struct {
 	answers    answers
 	statements statements
 	exploited  map[string]exploit
-	covered    map[string]bool // distributions with advisories, by name and version
+	covered    map[string][]int // the sources with advisories for a distribution, by its name and version
 }
 
 // Open reads folders of advisories.
 func Open(dirs []string) (*Matcher, error) {
 	m := &Matcher{
 		provider: &provider{}, matchers: matchers(), statements: statements{}, exploited: map[string]exploit{},
-		covered: map[string]bool{},
+		covered: map[string][]int{},
 	}
-	for _, dir := range dirs {
+	for position, dir := range dirs {
 		source, err := advisories.Open(dir)
 		if err != nil {
 			return nil, errors.Join(err, m.Close())
@@ -53,6 +53,7 @@ func Open(dirs []string) (*Matcher, error) {
 		if err != nil {
 			return nil, errors.Join(err, m.Close())
 		}
+		d.source = position
 		m.provider.databases = append(m.provider.databases, d)
 	}
 	return m, nil
@@ -93,11 +94,11 @@ var headers = []match.IgnoreRule{
 }
 
 // Match returns the findings of an artifact. If its bill cannot be read, the reason is in Unknown.
-func (m *Matcher) Match(ctx context.Context, subject scan.Subject) (scan.Findings, error) {
+func (m *Matcher) Match(ctx context.Context, subject scan.Subject) (Findings, error) {
 	content, err := bill.Parse(subject.Content)
 	if err != nil {
 		//nolint:nilerr // continue with the other bills
-		return scan.Findings{ID: subject.ID, Unknown: []string{err.Error()}}, nil
+		return Findings{Findings: scan.Findings{ID: subject.ID, Unknown: []string{err.Error()}}}, nil
 	}
 	packages := content.Matchable()
 	for i := range packages {
@@ -105,7 +106,7 @@ func (m *Matcher) Match(ctx context.Context, subject scan.Subject) (scan.Finding
 	}
 	hits, err := m.ask(ctx, content, packages)
 	if err != nil {
-		return scan.Findings{}, fmt.Errorf("match %s: %w", subject.ID, err)
+		return Findings{}, fmt.Errorf("match %s: %w", subject.ID, err)
 	}
 	var found findings
 	for _, hit := range hits {
@@ -118,10 +119,10 @@ func (m *Matcher) Match(ctx context.Context, subject scan.Subject) (scan.Finding
 			found.add(v, purlOf(packages, v))
 		}
 	}
-	out := scan.Findings{ID: subject.ID}
+	out := Findings{Findings: scan.Findings{ID: subject.ID}}
 	for _, f := range found.all {
 		if err := m.exploit(&f.Vulnerability); err != nil {
-			return scan.Findings{}, err
+			return Findings{}, err
 		}
 		if exclusion, ok := m.statements.exclude(f, about); ok {
 			out.NotAffected = append(out.NotAffected, exclusion)
@@ -132,6 +133,11 @@ func (m *Matcher) Match(ctx context.Context, subject scan.Subject) (scan.Finding
 	slices.SortFunc(out.Vulnerabilities, worstFirst)
 	slices.SortFunc(out.NotAffected, func(a, b scan.Exclusion) int { return worstFirst(a.Vulnerability, b.Vulnerability) })
 	out.Unknown, err = m.unknown(content, packages, reports)
+	if err != nil {
+		return Findings{}, err
+	}
+
+	out.Sources, err = m.sourcesOf(packages, about)
 	return out, err
 }
 

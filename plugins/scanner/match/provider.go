@@ -22,6 +22,7 @@ type database struct {
 	rules  vulnerability.Provider
 	names  map[string]bool // names of the packages with rules, in lower case
 	cpes   bool
+	source int // the position of its folder
 }
 
 func openDatabase(dir string, cpes bool) (*database, error) {

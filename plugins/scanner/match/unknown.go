@@ -37,9 +37,15 @@ func (m *Matcher) setDistribution(p *pkg.Package) {
 
 // covers reports whether advisories exist for a release of a distribution.
 func (m *Matcher) covers(d *distro.Distro) (bool, error) {
+	covering, err := m.sourcesFor(d)
+	return len(covering) > 0, err
+}
+
+// sourcesFor returns the positions of the sources that have advisories for a release of a distribution.
+func (m *Matcher) sourcesFor(d *distro.Distro) ([]int, error) {
 	key := fmt.Sprintf("%s %s %s", d.Type, d.Version, d.Codename)
-	if has, ok := m.covered[key]; ok {
-		return has, nil
+	if covering, ok := m.covered[key]; ok {
+		return covering, nil
 	}
 	spec := grypedb.OSSpecifier{
 		Name: d.Name(), MajorVersion: d.MajorVersion(), MinorVersion: d.MinorVersion(),
@@ -51,18 +57,21 @@ func (m *Matcher) covers(d *distro.Distro) (bool, error) {
 		spec.MinorVersion, spec.RemainingVersion = "", ""
 		specs = append(specs, spec)
 	}
-	has := false
+	var covering []int
 	for _, database := range m.provider.databases {
 		for _, spec := range specs {
 			rows, err := database.reader.GetOperatingSystems(spec)
 			if err != nil && !errors.Is(err, grypedb.ErrMissingOSIdentification) {
-				return false, fmt.Errorf("cannot look up %s: %w", d, err)
+				return nil, fmt.Errorf("cannot look up %s: %w", d, err)
 			}
-			has = has || len(rows) > 0
+			if len(rows) > 0 {
+				covering = append(covering, database.source)
+				break
+			}
 		}
 	}
-	m.covered[key] = has
-	return has, nil
+	m.covered[key] = covering
+	return covering, nil
 }
 
 // gaps collects the reasons why packages could not be looked up.
@@ -112,8 +121,7 @@ func (m *Matcher) needsVersion(p *pkg.Package) bool {
 }
 
 func (m *Matcher) gap(g *gaps, p *pkg.Package) error {
-	switch p.Type {
-	case syftpkg.DebPkg, syftpkg.RpmPkg, syftpkg.ApkPkg, syftpkg.AlpmPkg, syftpkg.PortagePkg:
+	if isOfDistribution(p) {
 		if p.Distro == nil {
 			g.homeless[string(p.Type)]++
 			return nil
@@ -124,17 +132,32 @@ func (m *Matcher) gap(g *gaps, p *pkg.Package) error {
 		}
 		return err
 	}
-	t := string(p.Type)
-	if t == string(syftpkg.JenkinsPluginPkg) {
-		t = string(syftpkg.JavaPkg)
-	}
 	for i := range m.sources {
-		if slices.Contains(m.sources[i].Ecosystems, t) || m.sources[i].CPEs && len(p.CPEs) > 0 {
+		if coversEcosystem(&m.sources[i], p) {
 			return nil
 		}
 	}
-	g.ecosystems[t] = true
+	g.ecosystems[ecosystemOf(p)] = true
 	return nil
+}
+
+func isOfDistribution(p *pkg.Package) bool {
+	switch p.Type {
+	case syftpkg.DebPkg, syftpkg.RpmPkg, syftpkg.ApkPkg, syftpkg.AlpmPkg, syftpkg.PortagePkg:
+		return true
+	}
+	return false
+}
+
+func ecosystemOf(p *pkg.Package) string {
+	if p.Type == syftpkg.JenkinsPluginPkg {
+		return string(syftpkg.JavaPkg)
+	}
+	return string(p.Type)
+}
+
+func coversEcosystem(source *advisories.Source, p *pkg.Package) bool {
+	return slices.Contains(source.Ecosystems, ecosystemOf(p)) || source.CPEs && len(p.CPEs) > 0
 }
 
 func (g *gaps) sentences() []string {

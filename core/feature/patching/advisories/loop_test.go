@@ -25,6 +25,7 @@ import (
 	"github.com/instarhq/instar/core/platform/scanner/scannertest"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/loop/looptest"
+	"github.com/instarhq/instar/core/state/vulnerabilities"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 	"github.com/instarhq/instar/sdk/scan"
 )
@@ -162,6 +163,36 @@ func (c *cluster) assessment(service string) core.Assessment {
 func advisory(id, name, fixed, severity string) string {
 	return fmt.Sprintf(`{"id": %q, "package": %q, "fixed": [%q], "severity": %q, "modified": "2026-01-02T00:00:00Z"}`+"\n",
 		id, name, fixed, severity)
+}
+
+func TestAgeIsThatOfTheAdvisoriesForThePackage(t *testing.T) {
+	for level, want := range map[int]string{
+		core.LevelOutcomes: "map[CVE-1:2026 CVE-2:2022 service api:2022 service web:2026]",
+		core.LevelLasting:  "map[CVE-1:2019 CVE-2:2019 service api:2019 service web:2019]",
+	} {
+		c := newCluster(t)
+		c.put(func(tx *state.Tx) { state.Clusters.Put(tx, core.ClusterObject, core.Cluster{Format: 1, Level: level}) })
+		c.runs("web", "package zlib 1.3 deb\n")
+		c.runs("api", "package openssl 3.0.1 deb\npackage text 0.3 go-module\n")
+		const record = `{"id": %q, "package": %q, "type": %q, "modified": "%d-01-02T00:00:00Z"}`
+		c.imports("debian", fmt.Sprintf(record, "CVE-1", "openssl", "deb", 2026))
+		c.imports("go", fmt.Sprintf(record, "CVE-2", "text", "go-module", 2022))
+		c.imports("a-npm", fmt.Sprintf(record, "CVE-3", "lodash", "npm", 2019))
+		c.lead()
+		c.compared()
+
+		years := map[string]int{}
+		all := vulnerabilities.View(c.state.View(), vulnerabilities.Filter{}, c.now())
+		for _, v := range all.Items {
+			years[v.ID] = v.Services[0].Data.Year()
+		}
+		for _, a := range all.Artifacts {
+			years[a.Where()] = a.Data.Year()
+		}
+		if got := fmt.Sprint(years); got != want {
+			t.Errorf("level %d: got %s, want %s", level, got, want)
+		}
+	}
 }
 
 // New advisories are compared with all SBOMs, and new SBOMs with all advisories. The time since when a vulnerability is

@@ -12,6 +12,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/feature/patching/sbom"
+	"github.com/instarhq/instar/core/platform/scanner"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/scan"
 )
@@ -27,7 +28,8 @@ func (l *Library) compare(
 	lost func(*core.Bill) error,
 ) error {
 	var folders []string
-	for _, name := range slices.Sorted(maps.Keys(sources)) {
+	names := slices.Sorted(maps.Keys(sources))
+	for _, name := range names {
 		folder, _, err := l.folder(ctx, sources[name])
 		if core.IsNotFound(err) {
 			source, _ := state.Advisories.Get(l.State.View(), name)
@@ -41,7 +43,7 @@ func (l *Library) compare(
 		folders = append(folders, folder)
 	}
 	for failures := 0; len(all) > 0; {
-		c := &comparison{library: l, folders: folders, all: all, found: found, lost: lost}
+		c := &comparison{library: l, names: names, folders: folders, all: all, found: found, lost: lost}
 		err := c.run(ctx)
 		if err == nil {
 			return nil
@@ -55,7 +57,7 @@ func (l *Library) compare(
 		if c.answered == 0 {
 			// Find out whether the cause is the first SBOM, the advisories, or the scanner itself.
 			if err := l.Scanner.Match(ctx, folders, func(func(scan.Subject) error) error { return nil },
-				func(scan.Findings) error { return nil }); err != nil {
+				func(scanner.Findings) error { return nil }); err != nil {
 				l.distrust(sources)
 				return err
 			}
@@ -80,6 +82,7 @@ const mostFailures = 20
 // comparison is one run of the scanner.
 type comparison struct {
 	library  *Library
+	names    []string // of the sets in folders
 	folders  []string
 	all      []core.Bill
 	found    func(*core.Bill, core.Assessment) error
@@ -123,16 +126,36 @@ func (c *comparison) run(ctx context.Context) error {
 			}
 		}
 		return nil
-	}, func(f scan.Findings) error {
+	}, func(f scanner.Findings) error {
 		listed := c.next()
 		if listed == nil || f.ID != core.BillID(listed.Driver, listed.Digest) {
 			c.err = core.Errorf(core.CodeInternal, "the scanner has answered for %q, which is not what comes next", f.ID)
 			return c.err
 		}
 		c.answered++
-		c.err = c.found(listed, assessment(&f))
+		a := assessment(&f.Findings)
+		a.Sources = c.nameSources(f.Sources)
+		c.err = c.found(listed, a)
 		return c.err
 	})
+}
+
+// nameSources converts the positions of folders to the names of their sets. It returns nil until all members can store
+// the names.
+func (c *comparison) nameSources(positions map[string][]int) map[string][]string {
+	if len(positions) == 0 || !state.HasLevel(c.library.State.View(), core.LevelOutcomes) {
+		return nil
+	}
+
+	sources := map[string][]string{}
+	for position, name := range c.names {
+		for kind, used := range positions {
+			if slices.Contains(used, position) {
+				sources[kind] = append(sources[kind], name)
+			}
+		}
+	}
+	return sources
 }
 
 // isLost reports whether an SBOM must be created again: its document is damaged, or none of the reachable nodes has it,

@@ -146,6 +146,10 @@ type advisory struct {
 	Fixed    []string      `json:"fixed"`
 	Severity scan.Severity `json:"severity"`
 	Modified time.Time     `json:"modified"`
+	// Type is that of the packages which its set has advisories for; empty: the scanner does not say.
+	Type string `json:"type"`
+
+	folder int // the position of its set
 }
 
 const records = "records.jsonl"
@@ -208,7 +212,7 @@ func match(args []string, in io.Reader, out io.Writer) error {
 		return err
 	}
 	var known []advisory
-	for _, dir := range from {
+	for position, dir := range from {
 		data, err := os.ReadFile(filepath.Join(dir, records))
 		if err != nil {
 			return err
@@ -218,6 +222,7 @@ func match(args []string, in io.Reader, out io.Writer) error {
 			if err := json.Unmarshal(text, &a); err != nil {
 				return err
 			}
+			a.folder = position
 			known = append(known, a)
 		}
 	}
@@ -242,8 +247,8 @@ func match(args []string, in io.Reader, out io.Writer) error {
 }
 
 // compare finds the packages of a subject that advisories are about. A package named "poison" ends the program.
-func compare(subject *scan.Subject, known []advisory) (scan.Findings, error) {
-	found := scan.Findings{ID: subject.ID}
+func compare(subject *scan.Subject, known []advisory) (scanner.Findings, error) {
+	found := scanner.Findings{Findings: scan.Findings{ID: subject.ID}, Sources: map[string][]int{}}
 	var c content
 	if err := json.Unmarshal(subject.Content, &c); err != nil {
 		return found, err
@@ -253,6 +258,9 @@ func compare(subject *scan.Subject, known []advisory) (scan.Findings, error) {
 			return found, errors.New("the version of poison cannot be compared")
 		}
 		for _, a := range known {
+			if a.Type == p.Type && a.Type != "" {
+				found.Sources[p.Type] = append(found.Sources[p.Type], a.folder)
+			}
 			if a.Package == p.Name && !slices.Contains(a.Fixed, p.Version) {
 				found.Vulnerabilities = append(found.Vulnerabilities, scan.Vulnerability{
 					ID: a.ID, Package: p.Name, Version: p.Version, Type: p.Type, Fixed: a.Fixed, Severity: a.Severity,
