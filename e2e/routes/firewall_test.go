@@ -81,6 +81,11 @@ func TestCheckAgreesWithTheFirewall(t *testing.T) {
 				"add set inet t s { type ipv4_addr; elements = { 10.177.0.2 }; }; add rule inet t in ip saddr @s "+
 					"goto more; add rule inet t more tcp dport { 22, 4700-4748 } accept"), 1,
 		},
+		"dormant table": {fmt.Sprintf(nft, "drop", "") + "; nft 'add table inet t { flags dormant; }'", 0},
+		"prerouting": {
+			"nft 'add table inet t { chain early { type filter hook prerouting priority raw; tcp dport 4749 drop; }; }'", 1,
+		},
+		"raw table": {"iptables -t raw -A PREROUTING -p tcp --dport 4748:4749 -j DROP", 2},
 		"nftables for udp": {
 			fmt.Sprintf(nft, "accept",
 				"add rule inet t in udp dport 4748 drop; add rule inet t in ip saddr != 10.177.0.0/24 drop"), 0,
