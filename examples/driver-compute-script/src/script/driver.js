@@ -159,6 +159,8 @@ export class ScriptDriver {
       const instance = this.instances.byId.get(id);
       if (instance) {
         await this.instances.destroy(instance, milliseconds(grace), signal);
+      } else {
+        await this.instances.markDestroyed(id); // its Create may still arrive
       }
       return {};
     });

@@ -123,10 +123,15 @@ export class Instances extends EventEmitter {
     Object.values(ports).forEach((port) => this.reserved.delete(port));
   }
 
+  /** Records that an id must not be created again. */
+  markDestroyed(id) {
+    return replace(join(this.destroyed, sha256(id)), '');
+  }
+
   /** Stops an instance and removes it. Only the record that its id was used stays. */
   async destroy(instance, grace, signal) {
     const { id } = instance.record;
-    await replace(join(this.destroyed, sha256(id)), ''); // first, so that a late Create fails
+    await this.markDestroyed(id); // first, so that a late Create fails
     await instance.end(grace, signal);
     const last = await instance.message();
     await this.remove(instance);
