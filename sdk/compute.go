@@ -21,7 +21,8 @@ type Compute interface {
 	// so is a destroyed ID.
 	Create(ctx context.Context, spec InstanceSpec) (Instance, error)
 	// Destroy stops the instance, kills it after grace, and removes everything that Create has created. It is
-	// idempotent: an unknown id is not an error. After it has returned nil, nothing is left.
+	// idempotent: an unknown id is not an error. After it has returned nil, nothing is left, and the ID is never
+	// created, also if it was unknown. The program gets the stop signal first, and then all of grace to finish its work.
 	Destroy(ctx context.Context, id string, grace time.Duration) error
 	// Inspect reads one instance from the backend; NotFound if it does not exist.
 	Inspect(ctx context.Context, id string) (Instance, error)

@@ -11,7 +11,8 @@ import (
 // forwards the request.
 const PreviewHeader = "Instar-Preview"
 
-// Traffic forwards requests to instances.
+// Traffic forwards requests to instances. The data plane must not send a POST or PATCH again if an endpoint may have
+// got it, because it may be an order. An answer that an endpoint breaks off must not look complete to the client.
 type Traffic interface {
 	Driver
 	// Apply sets the desired state of one route, and returns when new requests follow it. The state is complete and

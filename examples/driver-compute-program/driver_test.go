@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/instarhq/instar/sdk/textfile"
 	"github.com/instarhq/instar/sdk/verify"
@@ -15,6 +16,9 @@ func TestConformance(t *testing.T) {
 	options := readOptions(t)
 	options.Artifact = filepath.Join(t.TempDir(), "program")
 	build(t, options.Artifact, "./testdata/program")
+	if testing.Short() {
+		options.Endurance = time.Millisecond // no check waits for a time limit
+	}
 
 	report, err := verify.Run(t.Context(), driver(t), options)
 	if err != nil {

@@ -81,7 +81,7 @@ func ComputeChecks(open func(T) ComputeFixture) []Check {
 		computeInterrupted, computeDestroy, computeRead,
 		computeAdopt, computeStreams, computeLogs, computeValues, computeCommand, computeTerminal, computeLimits,
 		computeHosts, computeProject, computeRemote, computeBackend, computeMachine, computeShared,
-		computeSources, computeInside, computeSessions, computeResources, computeEngine,
+		computeSources, computeInside, computeSessions, computeResources, computeEngine, computeStops,
 	} {
 		for _, c := range group {
 			checks = append(checks, Check{c.name, c.promise, func(t T) {

@@ -36,13 +36,32 @@ type Harness struct {
 	// Patience is the time limit for work of the backend; 0: 30 seconds. Soon is the limit for operations that must
 	// finish at once; 0: 2 seconds. The defaults grow on a busy machine.
 	Patience, Soon time.Duration
+	// Endurance is how long a request or a stop lasts in the checks that look for a fixed time limit in the driver;
+	// 0: a tenth of Soon. With 10 seconds or more, the checks run that wait for a time limit of the contract, which takes
+	// up to a minute.
+	Endurance time.Duration
 }
 
 func (h *Harness) patience() time.Duration { return orElse(h.Patience, busy.Stretch(patience)) }
 func (h *Harness) soon() time.Duration     { return orElse(h.Soon, busy.Stretch(soon)) }
 
+// boundedPatience grows only a little on a busy machine. It is for checks in which a wrong driver uses all of the time.
+func (h *Harness) boundedPatience() time.Duration {
+	return min(h.patience(), orElse(h.Patience, 2*patience))
+}
+
 // aWhile is how long a check observes that a state does not change.
 func (h *Harness) aWhile() time.Duration { return orElse(h.Soon, soon) }
+
+func (h *Harness) endurance() time.Duration { return orElse(h.Endurance, h.aWhile()/10) }
+
+// needsEndurance skips a check that waits for a time limit of the contract.
+func (h *Harness) needsEndurance(t T) {
+	t.Helper()
+	if h.Endurance < 10*time.Second {
+		t.Skipf("not run: it waits long, and the fixture has no Endurance of 10 seconds")
+	}
+}
 
 func (h *Harness) rounds() int {
 	if h.Rounds == 0 {

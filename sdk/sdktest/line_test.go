@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -70,8 +71,14 @@ func (p *plane) claim(r *planeRoute, preview string) *member {
 			}
 		}
 		for range weight {
+			if len(pool.Endpoints) == 0 && p.is("gives an empty pool its share") {
+				choice = append(choice, "")
+			}
 			for _, e := range pool.Endpoints {
 				choice = append(choice, e.ID)
+				if p.is("uses only the first endpoint") {
+					break
+				}
 			}
 		}
 	}
@@ -139,15 +146,21 @@ func (p *plane) claimSticky(w http.ResponseWriter, r *http.Request, route *plane
 	return nil
 }
 
+func (p *plane) contextOf(m *member) context.Context {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return m.ctx
+}
+
 // done marks the request of claim as finished.
-func (p *plane) done(r *planeRoute, m *member, began time.Time, reached bool, failure error) {
+func (p *plane) done(r *planeRoute, m *member, took time.Duration, reached bool, failure error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.is("draining requests never end") || m.inRoute {
 		m.InFlight--
 	}
 	m.Requests++
-	m.times = append(m.times, time.Since(began))
+	m.times = append(m.times, took)
 	if failure != nil && !p.is("does not count errors") {
 		m.Errors++
 	}
@@ -215,10 +228,8 @@ func (l *line) forward(w http.ResponseWriter, r *http.Request, route *planeRoute
 	var failure error
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	defer context.AfterFunc(m.ctx, cancel)()
-	if r.Header.Get("Upgrade") != "" {
-		go l.plane.cutAfterDrain(ctx, route, m)
-	}
+	defer context.AfterFunc(l.plane.contextOf(m), cancel)()
+	var answered time.Time
 	proxy := httputil.ReverseProxy{
 		Rewrite: func(pr *httputil.ProxyRequest) {
 			pr.Out.URL.Scheme, pr.Out.URL.Host = "http", m.Address
@@ -228,12 +239,22 @@ func (l *line) forward(w http.ResponseWriter, r *http.Request, route *planeRoute
 			if !l.plane.is("passes the preview header on") {
 				pr.Out.Header.Del(sdk.PreviewHeader)
 			}
+			if l.plane.is("passes on only the body of a POST") && r.Method != http.MethodPost {
+				pr.Out.Body, pr.Out.ContentLength = nil, 0
+			}
 			if l.plane.is("passes on the first MiB of a body") && pr.Out.Body != nil {
 				pr.Out.Body, pr.Out.ContentLength = io.NopCloser(io.LimitReader(pr.Out.Body, 1<<20)), -1
 			}
 		},
 		FlushInterval: -1,
 		ModifyResponse: func(resp *http.Response) error {
+			answered = time.Now()
+			if l.plane.is("keeps only the first cookie") {
+				resp.Header.Set("Set-Cookie", resp.Header.Get("Set-Cookie"))
+			}
+			if l.plane.is("completes a broken answer") {
+				resp.Body = smoothed{resp.Body}
+			}
 			if resp.StatusCode >= 500 {
 				failure = errors.New(resp.Status)
 			}
@@ -248,20 +269,63 @@ func (l *line) forward(w http.ResponseWriter, r *http.Request, route *planeRoute
 		},
 		ErrorLog: log.New(io.Discard, "", 0),
 	}
-	defer func() { l.plane.done(route, m, began, reached, failure) }()
+	if strings.HasPrefix(l.plane.fault, "repeats a") {
+		proxy.Transport = repeater{l.plane, route}
+	}
+	defer func() {
+		if answered.IsZero() || l.plane.is("measures the time until the last byte") {
+			answered = time.Now()
+		}
+		l.plane.done(route, m, answered.Sub(began), reached, failure)
+	}()
 	proxy.ServeHTTP(w, r.WithContext(ctx))
 }
 
-// cutAfterDrain ends the connections of an endpoint some time after it has left its route.
-func (p *plane) cutAfterDrain(ctx context.Context, route *planeRoute, m *member) {
-	for pause(ctx, 10*time.Millisecond) == nil {
-		p.mu.Lock()
-		inRoute, drain := m.inRoute, route.spec.Drain
-		p.mu.Unlock()
-		if !inRoute && pause(ctx, drain) == nil {
-			m.cut()
+// repeater sends a request again, as a data plane with retries does.
+type repeater struct {
+	plane *plane
+	route *planeRoute
+}
+
+// RoundTrip sends the second request to another endpoint.
+func (t repeater) RoundTrip(r *http.Request) (*http.Response, error) {
+	send := func(ctx context.Context, address string, body []byte) (*http.Response, error) {
+		out := r.Clone(ctx)
+		out.URL.Host, out.Body = address, http.NoBody
+		if len(body) > 0 {
+			out.Body = io.NopCloser(bytes.NewReader(body))
 		}
+		return http.DefaultTransport.RoundTrip(out)
 	}
+	var body []byte
+	if r.Body != nil {
+		body, _ = io.ReadAll(r.Body) // the endpoint refuses a part
+	}
+
+	resp, err := send(r.Context(), r.URL.Host, body)
+	isRepeated := err != nil
+	if t.plane.is("repeats an answered POST") {
+		isRepeated = err == nil && resp.StatusCode == http.StatusServiceUnavailable
+	}
+	if !isRepeated {
+		return resp, err
+	}
+	if err == nil {
+		_ = resp.Body.Close() // it is not used
+	}
+	return send(context.WithoutCancel(r.Context()), t.plane.claim(t.route, "").Address, body)
+}
+
+// smoothed is a body that ends normally after an error.
+type smoothed struct{ io.ReadCloser }
+
+// Read implements io.Reader.
+func (e smoothed) Read(data []byte) (int, error) {
+	n, err := e.ReadCloser.Read(data)
+	if err != nil {
+		err = io.EOF
+	}
+	return n, err
 }
 
 // whole reads a complete answer before it is forwarded.
@@ -305,12 +369,16 @@ func (l *line) carry(conn net.Conn) {
 	began := time.Now()
 	other, err := net.Dial("tcp", m.Address)
 	if err == nil {
-		defer context.AfterFunc(m.ctx, func() { _ = conn.Close() })()
+		defer context.AfterFunc(l.plane.contextOf(m), func() {
+			if !l.plane.is("never ends a TCP connection") {
+				_ = conn.Close()
+			}
+		})()
 		go func() {
 			_, _ = io.Copy(other, conn)
 			_ = other.Close() // ends the other direction
 		}()
 		_, _ = io.Copy(conn, other)
 	}
-	l.plane.done(route, m, began, err == nil, err)
+	l.plane.done(route, m, time.Since(began), err == nil, err)
 }

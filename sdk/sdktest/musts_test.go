@@ -43,6 +43,11 @@ var checkedMusts = map[string][]string{
 	"have ended, too":                    {"waits only for the first process"},
 	"keep the host, path":                {"sends the endpoint as the host"},
 	"not give other spellings":           {"ignores filters"},
+	"not send a POST or PATCH again":     {"repeats an answered POST", "repeats a POST without an answer"},
+	"not look complete":                  {"completes a broken answer"},
+	"not end them earlier":               {"has a longest drain", "cuts requests in flight at a repeated remove"},
+	"tell the program to stop":           {"never sends the stop signal"},
+	"not shorten":                        {"has a longest grace period", "kills at a repeated Destroy"},
 	"refuse a route with a key":          {"accepts any route"},
 	"have for the host and the filters":  {"accepts any route"},
 }

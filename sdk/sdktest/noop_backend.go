@@ -35,17 +35,18 @@ func (b *NoopBackend) put(i sdk.Instance) {
 	b.tell(i)
 }
 
-// remove removes an instance and remembers its id. b.mu must be held.
+// remove removes an instance and remembers its id, also an unknown one. b.mu must be held.
 func (b *NoopBackend) remove(id string) {
+	if b.destroyed == nil {
+		b.destroyed = map[string]struct{}{}
+	}
+	b.destroyed[id] = struct{}{}
+
 	i, ok := b.instances[id]
 	if !ok {
 		return
 	}
 	delete(b.instances, id)
-	if b.destroyed == nil {
-		b.destroyed = map[string]struct{}{}
-	}
-	b.destroyed[id] = struct{}{}
 	i.State = sdk.StateDestroyed
 	b.tell(i)
 }

@@ -37,6 +37,7 @@ type planeRoute struct {
 	members  map[string]*member // by endpoint, also those that have left
 	turn     int
 	held     chan struct{} // closed by release; nil: not held
+	holds    int           // calls of hold
 	limit    int
 	waiting  int
 	unserved uint64
@@ -49,6 +50,8 @@ type member struct {
 	ctx     context.Context
 	cut     context.CancelFunc
 	times   []time.Duration
+
+	deadline *time.Timer // of its drain; nil while it is in the route
 }
 
 func newMember(e sdk.Endpoint) *member {
@@ -124,8 +127,43 @@ func (p *plane) put(r sdk.Route) error {
 			m.inRoute = true
 		}
 	}
+	for _, m := range there.members {
+		p.setDeadline(m, r.Drain)
+	}
 	there.sweep(p.is("cuts requests in flight at a switch"))
 	return nil
+}
+
+// setDeadline ends the requests of an endpoint after its drain, unless it is in its route. p.mu must be held.
+func (p *plane) setDeadline(m *member, drain time.Duration) {
+	if p.is("has a longest drain") {
+		drain = min(drain, 700*time.Millisecond)
+	}
+	switch {
+	case m.inRoute && m.deadline != nil:
+		if !p.is("keeps the deadline of an endpoint that is back") && !m.deadline.Stop() {
+			m.ctx, m.cut = context.WithCancel(context.Background())
+		}
+		m.deadline = nil
+	case m.inRoute:
+	case m.deadline == nil:
+		m.deadline = time.AfterFunc(drain, m.cut)
+	case p.is("each apply extends the drain"):
+		m.deadline.Reset(drain + 10*time.Second) // no stall of a busy machine is so long
+	}
+}
+
+// cutAll ends the requests of all routes that a function selects.
+func (p *plane) cutAll(isHit func(*planeRoute) bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, r := range p.routes {
+		for _, m := range r.members {
+			if isHit(r) {
+				m.cut()
+			}
+		}
+	}
 }
 
 // sweep deletes removed endpoints without requests in flight.
@@ -273,19 +311,27 @@ func (p *plane) hold(id string, limits sdk.HoldLimits) error {
 	if r == nil || r.removed {
 		return sdk.NotFound("there is no route %q", id)
 	}
-	r.release()
-	held := make(chan struct{})
-	r.held, r.limit = held, limits.Requests
+	if r.held == nil {
+		r.held = make(chan struct{})
+	} else if p.is("ignores a second hold") {
+		return nil
+	}
+	r.holds++
+	r.limit = limits.Requests
 	if limits.Requests == 0 || p.is("ignores the limit of a hold") {
 		r.limit = 1000
 	}
 	if p.is("a hold never ends") {
 		return nil
 	}
+	if limits.Timeout == 0 && !p.is("a hold has no default timeout") {
+		limits.Timeout = 10 * time.Second
+	}
+	latest := r.holds
 	time.AfterFunc(limits.Timeout, func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if r.held == held {
+		if r.holds == latest || p.is("the timeout of the first hold ends the second") {
 			r.release()
 		}
 	})
@@ -298,6 +344,9 @@ func (p *plane) free(id string) error {
 	r := p.routes[id]
 	if r == nil {
 		return sdk.NotFound("there is no route %q", id)
+	}
+	if r.held == nil && p.is("release is not idempotent") {
+		return sdk.Conflict("route %q is not held", id)
 	}
 	r.release()
 	return nil

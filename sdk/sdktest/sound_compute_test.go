@@ -38,6 +38,7 @@ type soundCompute struct {
 
 	watchEnded atomic.Bool // only faults look at it
 	late       sync.Map    // things that a cancelled Create still makes, by id; only a fault has them
+	destroying sync.Map    // the ids for which Destroy was called
 }
 
 var instanceSchema = sdk.Schema{
@@ -65,7 +66,7 @@ func (d *soundCompute) Describe(context.Context) (sdk.Description, error) {
 			sdk.CapCommand, sdk.CapHealthCommand, sdk.CapExpandMounts, sdk.CapTerminal, sdk.CapSecrets, sdk.CapVolumes,
 			sdk.CapUploads, sdk.CapProcesses, sdk.CapContainers, sdk.CapSandbox,
 			sdk.CapHosts, sdk.CapProjects, sdk.CapImages, sdk.CapFindVolumes, sdk.CapExec,
-			sdk.CapObstacles, sdk.CapReadiness, sdk.CapTargetRemoval,
+			sdk.CapPipes, sdk.CapObstacles, sdk.CapReadiness, sdk.CapTargetRemoval,
 		}, Target: targetSchema, Workload: instanceSchema,
 	}), nil
 }

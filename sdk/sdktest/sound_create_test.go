@@ -154,7 +154,7 @@ func (d *soundCompute) make(ctx context.Context, t thing, behaviour string) (sdk
 		if d.is("does not lock") {
 			t.name += "-" + time.Now().String()
 		}
-		if behaviour == "shell" {
+		if behaviour == "shell" && !spec.Pipes {
 			if err := d.runScript(&t); err != nil {
 				return sdk.Instance{}, err
 			}
@@ -162,11 +162,17 @@ func (d *soundCompute) make(ctx context.Context, t thing, behaviour string) (sdk
 		if err := d.world.put(t); err != nil {
 			return sdk.Instance{}, err
 		}
+		d.expectAttach(t)
 	} else if found.spec.RevisionDigest != spec.RevisionDigest && !d.is("an id with another revision succeeds") {
 		return sdk.Instance{}, sdk.Conflict("instance %s exists with revision %s", spec.ID, found.spec.RevisionDigest)
 	}
 	if d.is("does not finish what a cancelled create began") && there {
 		return d.read(found), nil
+	}
+	runsAgain := d.is("starts a running program again") && found.exit == nil ||
+		d.is("starts an exited program again") && found.exit != nil
+	if there && runsAgain {
+		return d.read(found), d.runAgain(found)
 	}
 	if d.is("an exited instance is started again") && found.exit != nil {
 		d.world.remove(t.name)
@@ -240,6 +246,10 @@ func (d *soundCompute) Destroy(ctx context.Context, id string, grace time.Durati
 	if id == "" {
 		return nil
 	}
+	_, isRepeated := d.destroying.LoadOrStore(id, true)
+	if t, ok := d.world.find(d.name(id)); ok && isRepeated && d.is("kills at a repeated Destroy") {
+		t.end()
+	}
 	d.work.Lock()
 	defer d.work.Unlock()
 	defer func() {
@@ -266,7 +276,10 @@ func (d *soundCompute) Destroy(ctx context.Context, id string, grace time.Durati
 		if d.is("destroy is not idempotent") {
 			return sdk.NotFound("there is no instance %s", id)
 		}
-		return nil
+		if d.is("remembers only ids that it has known") || d.is("destroy leaves it there") {
+			return nil
+		}
+		return os.WriteFile(d.tombstone(id), nil, 0o600)
 	}
 	behaviour, _ := d.behaviourOf(t.spec)
 	if d.is("destroy waits for a stubborn instance") && behaviour == "stubborn" {
@@ -278,8 +291,16 @@ func (d *soundCompute) Destroy(ctx context.Context, id string, grace time.Durati
 	if d.is("kills at once") {
 		grace = 0
 	}
+	if d.is("takes no grace period for the default") && grace == 0 {
+		grace = 10 * time.Second
+	}
 	if err := d.world.stop(ctx, behaviour, grace); err != nil {
 		return err
+	}
+	if t.program != nil {
+		if err := d.stopProgram(ctx, t.program, grace); err != nil {
+			return err
+		}
 	}
 	if d.dead.Load() {
 		return errKilled

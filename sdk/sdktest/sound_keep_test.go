@@ -3,6 +3,7 @@ package sdktest_test
 import (
 	"context"
 	"io"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -66,6 +67,12 @@ func (d *soundCompute) Prune(ctx context.Context, keep []string) (int64, error) 
 			continue
 		}
 		keep = append(keep, t.spec.Artifact.Digest)
+	}
+	if d.is("forgets destroyed ids at Prune") {
+		tombstones, _ := filepath.Glob(filepath.Join(d.dir, "gone-*")) // the pattern is valid
+		for _, path := range tombstones {
+			_ = os.Remove(path)
+		}
 	}
 	return d.world.drop(keep), nil
 }

@@ -239,13 +239,14 @@ func soundComputeFixture(
 		switch path.Base(t.Name()) {
 		case "declarations", "writers":
 			t.Skipf("not run: it needs a container engine; the tests of the driver docker run it")
-		case "isolated", "children":
+		case "isolated", "children", "signal", "runs-once", "grace", "cancelled":
 			shell = behaves("shell")
 		case "source-rule", "other-digest":
 			source = t.TempDir()
 		}
 		l.isShared = strings.Contains(t.Name(), "shared/")
 		harness := l.harness(quick, &w.mu, &w.delay, func() { w.away(true) }, func() error { w.away(false); return nil })
+		harness.Endurance = enduranceOf(t, fault)
 		if interrupts := strings.Contains(t.Name(), "-inside") ||
 			strings.HasSuffix(t.Name(), "-destroyed"); quick && interrupts {
 			// With slow steps and many interruptions, at least one interruption is between two steps, even on a busy

@@ -24,7 +24,7 @@ func (d *soundCompute) Attach(
 		return sdk.Conflict("instance %s has no terminal that is free", id)
 	}
 	if !d.is("keeps a program running without its client") {
-		defer d.world.hangUp(name)
+		defer d.hangUp(name)
 	}
 	for {
 		next := d.world.next()
@@ -43,6 +43,31 @@ func (d *soundCompute) Attach(
 			return ctx.Err()
 		}
 	}
+}
+
+// hangUp ends a program whose client has gone. Only the scripts of the checks ignore the request to stop.
+func (d *soundCompute) hangUp(name string) {
+	if t, _ := d.world.find(name); t.program == nil || d.is("kills when its client has gone") {
+		d.world.hangUp(name)
+		return
+	}
+	time.AfterFunc(10*time.Second, func() { d.world.hangUp(name) })
+}
+
+// expectAttach ends a program with a terminal if no client comes.
+func (d *soundCompute) expectAttach(t thing) {
+	if !t.spec.Terminal || d.is("waits for Attach for ever") {
+		return
+	}
+	limit := time.Minute
+	if d.is("does not wait for Attach") {
+		limit = 100 * time.Millisecond
+	}
+	time.AfterFunc(limit, func() {
+		if d.world.speak(t.name) {
+			d.world.hangUp(t.name)
+		}
+	})
 }
 
 // speak takes the terminal of a thing, if it has one that is not in use.

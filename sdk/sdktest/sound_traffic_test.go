@@ -95,6 +95,9 @@ func (d *soundTraffic) Configure(_ context.Context, req sdk.ConfigureRequest) er
 	if req.Generation < d.state.Cluster && !d.is("accepts an older generation of the cluster") {
 		return sdk.Conflict("generation %d is older than %d", req.Generation, d.state.Cluster)
 	}
+	if d.is("cuts requests in flight at Configure") {
+		d.plane.cutAll(func(*planeRoute) bool { return true })
+	}
 	if d.state.Cluster == req.Generation {
 		return nil
 	}
@@ -369,13 +372,17 @@ func (d *soundTraffic) Remove(ctx context.Context, id string, generation uint64,
 		return err
 	}
 	before := d.state
-	if _, there := before.Routes[id]; !there && d.is("remove is not idempotent") {
+	_, there := before.Routes[id]
+	if !there && d.is("remove is not idempotent") {
 		return sdk.NotFound("there is no route %q", id)
 	}
 	d.state.Routes, d.state.Generations = maps.Clone(before.Routes), maps.Clone(before.Generations)
 	delete(d.state.Routes, id)
 	d.state.Generations[id] = generation
-	if d.is("remove forgets the generation") {
+	if !there && d.is("cuts requests in flight at a repeated remove") {
+		d.plane.cutAll(func(r *planeRoute) bool { return r.removed })
+	}
+	if d.is("remove forgets the generation") || !there && d.is("remembers only routes that it has known") {
 		delete(d.state.Generations, id)
 	}
 	if err := d.save(); err != nil {
@@ -425,9 +432,11 @@ func soundTrafficFixture(
 			return via(t, current)
 		}
 		open := func(t sdktest.T) sdk.Traffic { return configured(t, fresh(t), req) }
+		harness := l.harness(quick, &p.mu, &p.delay, p.stop, p.start)
+		harness.Endurance = enduranceOf(t, fault)
 		return sdktest.TrafficFixture{
 			Driver: open(t), Configure: req, DataPlane: true, Reopen: open, Unconfigured: fresh, Crash: open,
-			Harness: l.harness(quick, &p.mu, &p.delay, p.stop, p.start),
+			Harness: harness,
 		}
 	}
 }

@@ -52,7 +52,7 @@ func TrafficChecks(open func(T) TrafficFixture) []Check {
 	for _, group := range [][]trafficCheck{
 		trafficState, trafficMemory, trafficInterrupted, trafficRequests, trafficStreams, trafficRemoval, trafficCounts,
 		trafficOutcomes, trafficRemote, trafficHold, trafficSticky, trafficGuards, trafficFilters, trafficLimits,
-		trafficBackend, trafficShared, trafficTLS,
+		trafficBackend, trafficShared, trafficTLS, trafficDrains, trafficDelivery,
 	} {
 		for _, c := range group {
 			checks = append(checks, Check{c.name, c.promise, func(t T) {

@@ -1,6 +1,8 @@
 package sdktest
 
 import (
+	"io"
+	"net/http"
 	"time"
 
 	"github.com/instarhq/instar/sdk"
@@ -20,6 +22,7 @@ var trafficCounts = []trafficCheck{
 		}
 		c.counts(r, 4, 2)
 	}},
+	{"observe/latency", "the latency is the time until the first byte of the answer", checkLatency},
 	{"observe/fresh", "a route that works reports no drift and no failure", func(c *trafficRun) {
 		r := next(c.route(), pool(1, 1, startBackend(c, 1).address))
 		cl := c.client(r)
@@ -117,6 +120,38 @@ var trafficCounts = []trafficCheck{
 			c.counts(r, 6, 0)
 		},
 	},
+}
+
+// checkLatency sends one request whose answer begins late, and ends much later.
+func checkLatency(c *trafficRun) {
+	const thinking = 50 * time.Millisecond
+	c.require()
+	c.needsFeature(sdk.UnsupportedCounts)
+	finish := make(chan struct{})
+	r := next(c.route(), pool(1, 1, c.serveHTTP(func(w http.ResponseWriter, r *http.Request) {
+		<-time.After(thinking)
+		_, _ = io.WriteString(w, "first part\n")
+		_ = http.NewResponseController(w).Flush() // if it fails, the client gets no answer
+		select {
+		case <-finish:
+		case <-r.Context().Done():
+		}
+	})))
+	c.apply(r)
+
+	began := time.Now()
+	answer := c.ask(insider, r, "a.example/").want(http.StatusOK)
+	firstByte := time.Since(began)
+	<-time.After(3 * firstByte)
+	close(finish)
+	answer.wantBody("first part\n")
+
+	// A data plane may round the times to the steps of a histogram.
+	c.counts(r, 1, 0)
+	if got := c.endpoint(r, 0).Latency.Max; got < thinking/2 || got > firstByte*5/2 {
+		c.Errorf("Latency.max is %s for an answer that has begun after %s, and ended after more than %s",
+			got, firstByte, 4*firstByte)
+	}
 }
 
 // counts checks the numbers of requests and errors of the first endpoint. It waits for them, because a client may have

@@ -46,9 +46,7 @@ var trafficHold = []trafficCheck{
 		if len(answers) > 0 {
 			c.Fatalf("a held request was answered before Release: %s", <-answers)
 		}
-		if err := c.Driver.Release(c.Context(), r.ID); err != nil {
-			c.Fatalf("Release: %v", err)
-		}
+		c.release(r, "Release")
 		for range waiting {
 			if got := <-answers; got != "200 revision 2 <nil>" {
 				c.Errorf("a held request got %q, want 200 from revision 2", got)
@@ -71,9 +69,7 @@ var trafficHold = []trafficCheck{
 		if status, body, err := cl.get(c.Context(), "/"); err != nil || status != 503 {
 			c.Errorf("the request above the limit got %d %q, %v; want 503", status, body, err)
 		}
-		if err := c.Driver.Release(c.Context(), r.ID); err != nil {
-			c.Fatalf("Release: %v", err)
-		}
+		c.release(r, "Release")
 		if status := <-first; status != 200 {
 			c.Errorf("the held request got %d, want 200", status)
 		}
@@ -94,6 +90,68 @@ var trafficHold = []trafficCheck{
 			return err == nil && status == 200
 		})
 	}},
+	{"hold/repeated", "a second Hold replaces the limits, and Release is idempotent", checkHoldRepeated},
+	{"hold/default-timeout", "a hold without a timeout lasts 10 seconds", checkHoldDefault},
+}
+
+func checkHoldRepeated(c *trafficRun) {
+	c.needsHold()
+	b := startBackend(c, 1)
+	r := next(c.route(), pool(1, 1, b.address))
+	cl := c.client(r)
+	c.apply(r)
+	c.release(r, "Release of a route that is not held")
+
+	// The first timeout passes during the check, and must not end the second hold.
+	short := c.aWhile() / 10
+	c.hold(r, sdk.HoldLimits{Timeout: short})
+	c.hold(r, sdk.HoldLimits{Timeout: c.patience()})
+	answers := make(chan string, 1)
+	go func() {
+		status, body, err := cl.get(c.Context(), "/")
+		answers <- fmt.Sprint(status, " ", body, " ", err)
+	}()
+	isHeld := func() bool { return len(answers) == 0 }
+	eventually(c, c.patience(), "one request is held", func() bool { return c.observe(r.ID).Held == 1 || !isHeld() })
+	throughout(c, short*3/2, "a second Hold with a longer timeout holds the request", isHeld)
+
+	c.hold(r, sdk.HoldLimits{Requests: 1, Timeout: c.patience()})
+	ctx, cancel := context.WithTimeout(c.Context(), c.patience()/2)
+	defer cancel()
+	if status, _, err := cl.get(ctx, "/"); status != 503 || !isHeld() {
+		c.Fatalf("after a Hold with a limit of 1, the second request gets %d, %v; want 503, and the first one still held",
+			status, err)
+	}
+
+	c.release(r, "Release")
+	c.release(r, "a repeated Release")
+	c.answered(answers)
+	wantField(c, "the number of times that a held request arrives", b.requests.Load(), 1)
+}
+
+func checkHoldDefault(c *trafficRun) {
+	const timeout = 10 * time.Second
+	c.needsHold()
+	c.needsEndurance(c)
+	r := next(c.route(), pool(1, 1, startBackend(c, 1).address))
+	cl := c.client(r)
+	cl.http.Timeout = timeout + 4*c.soon()
+	c.apply(r)
+
+	began := time.Now()
+	c.hold(r, sdk.HoldLimits{})
+	_, _, err := cl.get(c.Context(), "/") // at the timeout it may be forwarded or refused
+	if took := time.Since(began); err != nil || took < timeout*9/10 {
+		c.Errorf("without HoldRequest.timeout, a held request has ended after %s, %v; want an answer after %s",
+			took, err, timeout)
+	}
+}
+
+func (c *trafficRun) release(r sdk.Route, what string) {
+	c.Helper()
+	if err := c.Driver.Release(c.Context(), r.ID); err != nil {
+		c.Fatalf("%s: %v", what, err)
+	}
 }
 
 func (c *trafficRun) needsHold() {

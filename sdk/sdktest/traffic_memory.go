@@ -17,10 +17,12 @@ var trafficMemory = []trafficCheck{
 		}
 		c.absent(r)
 	}},
-	{"remove/unknown-route", "Remove of an unknown route succeeds", func(c *trafficRun) {
-		if err := c.Driver.Remove(c.Context(), newID("unknown"), 1, 0); err != nil {
-			c.Errorf("Remove of an unknown route: %v", err)
+	{"remove/unknown-route", "I7: Remove of an unknown route succeeds, and is remembered", func(c *trafficRun) {
+		late := next(c.route(), pool(1, 1, c.closed(1)))
+		if err := c.Driver.Remove(c.Context(), late.ID, late.Generation+1, 0); err != nil {
+			c.Fatalf("Remove of an unknown route: %v", err)
 		}
+		wantCode(c, c.Driver.Apply(c.Context(), late), sdk.CodeConflict, "Apply that arrives after the Remove of its route")
 	}},
 	{"remove/older-apply", "I7: an older Apply does not restore a removed route", func(c *trafficRun) {
 		old := next(c.route(), pool(1, 1, c.closed(1)))

@@ -249,10 +249,16 @@ func checkInFlight(c *trafficRun) {
 // slow sends requests that the backend does not answer yet.
 func (c *trafficRun) slow(cl *client, b *backend, count int) <-chan string {
 	c.Helper()
+	return c.openRequests(cl, b, "/slow", count)
+}
+
+// openRequests sends requests that the backend does not finish yet, and returns their results.
+func (c *trafficRun) openRequests(cl *client, b *backend, path string, count int) <-chan string {
+	c.Helper()
 	answers := make(chan string, count)
 	for range count {
 		go func() {
-			status, body, err := cl.get(c.Context(), "/slow")
+			status, body, err := cl.get(c.Context(), path)
 			answers <- fmt.Sprint(status, " ", body, " ", err)
 		}()
 		b.await(c, c.patience())

@@ -33,9 +33,10 @@ type thing struct {
 	started bool
 	exit    *sdk.Exit
 	out     []sdk.LogLine
-	hand    int    // how often it was changed by hand
-	spoken  bool   // a client is or was attached to it
-	end     func() // ends its real processes; may be nil
+	hand    int      // how often it was changed by hand
+	spoken  bool     // a client is or was attached to it
+	end     func()   // ends its real processes; may be nil
+	program *program // nil: it has no real processes
 }
 
 func newWorld() *world {
@@ -80,6 +81,16 @@ func (w *world) find(name string) (thing, bool) {
 		return thing{}, false
 	}
 	return *t, true
+}
+
+// update changes a thing, if it exists.
+func (w *world) update(name string, change func(*thing)) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if t, ok := w.things[name]; ok {
+		change(t)
+		w.tell()
+	}
 }
 
 // put creates a thing, which does not run yet.

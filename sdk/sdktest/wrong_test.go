@@ -26,16 +26,11 @@ func mustAllFail(t *testing.T, list []wrong, checks func(fault string) []sdktest
 	turns := make(chan struct{}, 16)
 	var group sync.WaitGroup
 	for n, w := range list {
-		suite := checks(w.fault)
-		at := slices.IndexFunc(suite, func(c sdktest.Check) bool { return c.Name == w.check })
-		if at < 0 {
-			t.Errorf("there is no check %q", w.check)
-			continue
-		}
+		check := findCheck(t, checks(w.fault), w.check)
 		group.Go(func() {
 			turns <- struct{}{}
 			defer func() { <-turns }()
-			results[n] = sdktest.Record(t.Context(), suite[at], time.Minute)
+			results[n] = sdktest.Record(t.Context(), check, time.Minute)
 		})
 	}
 	group.Wait()
@@ -63,11 +58,6 @@ func oneOfEach(list []wrong) []wrong {
 	return some
 }
 
-// unchallenged are the checks without a wrong driver here, and the reasons why there cannot be one.
-var unchallenged = map[string]string{
-	"compute pipes/cancelled": "it needs a program with real pipes, so its wrong driver is in the tests of process",
-}
-
 // A check that no driver fails may not find anything.
 func TestEveryCheckHasAWrongDriver(t *testing.T) {
 	t.Parallel()
@@ -83,11 +73,8 @@ func TestEveryCheckHasAWrongDriver(t *testing.T) {
 			name := kind + " " + c.Name
 			challenged := slices.ContainsFunc(suite.wrong, func(w wrong) bool { return w.check == c.Name }) ||
 				len(contract.FieldsOf(c.Name)) > 0
-			switch reason := unchallenged[name]; {
-			case !challenged && reason == "":
+			if !challenged {
 				t.Errorf("%s: no wrong driver has to fail it (%s): write one", name, c.Promise)
-			case challenged && reason != "":
-				t.Errorf("%s: a wrong driver has to fail it; take it from the exceptions", name)
 			}
 		}
 	}

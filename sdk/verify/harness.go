@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"os"
@@ -12,10 +13,15 @@ import (
 	"github.com/instarhq/instar/sdk/sdktest"
 )
 
+// endurance is a little longer than the usual defaults of backends, which are 10 and 30 seconds.
+const endurance = 32 * time.Second
+
 // harness returns the functions that act on the processes of a target, and on the backend if the options have them.
 func (p *processes) harness() sdktest.Harness {
 	o := p.v.options
-	h := sdktest.Harness{Rounds: o.Rounds, Patience: o.Patience, Soon: o.Soon, Log: p.log}
+	h := sdktest.Harness{
+		Rounds: o.Rounds, Patience: o.Patience, Soon: o.Soon, Endurance: cmp.Or(o.Endurance, endurance), Log: p.log,
+	}
 	if runtime.GOOS == "linux" {
 		h.Footprint = func(t sdktest.T) int {
 			n, err := sdktest.FootprintOf(p.last.State().PID)

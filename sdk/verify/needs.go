@@ -41,7 +41,7 @@ var needs = []need{
 		"logs/in-order logs/after-restart logs/callback-error",
 	},
 	{sdk.KindCompute, "-fails", "an instance that cannot start", "", "create/failed-leaves-nothing"},
-	{sdk.KindCompute, "-stubborn", "an instance that does not stop", "", "destroy/stubborn"},
+	{sdk.KindCompute, "-stubborn", "an instance that does not stop", "", "destroy/stubborn destroy/no-grace"},
 	{sdk.KindCompute, "-shows", "an instance that writes its environment and files", "", "env/unchanged mount/unchanged"},
 	{sdk.KindCompute, "-shows", "an instance that writes its environment and files", sdk.CapSecrets, "secrets/given"},
 	{sdk.KindCompute, "-shows", "an instance that writes its environment and files", sdk.CapVolumes, "volume/given"},
@@ -80,11 +80,16 @@ var needs = []need{
 			"stream/parts stream/unchanged " +
 			"stream/large-body stream/websocket match/host-and-path remove/refuses-new remove/in-flight remove/drain-deadline " +
 			"remove/frees-address apply/no-pools apply/address-in-use observe/errors observe/down observe/counters-kept " +
-			"backend/survives-requests observe/fresh observe/unserved stream/drain-deadline guard/undeclared",
+			"backend/survives-requests observe/fresh observe/unserved stream/drain-deadline guard/undeclared " +
+			"switch/whole-drain switch/drain-deadline switch/endpoints request/at-most-once request/broken-answer " +
+			"request/methods switch/empty-pool observe/latency",
 	},
 	{sdk.KindTraffic, "-data-plane", "requests through the routes", sdk.CapPrefer, "prefer/fallback"},
 	{sdk.KindTraffic, "-data-plane", "requests through the routes", sdk.CapTCP, "stream/tcp"},
-	{sdk.KindTraffic, "-data-plane", "requests through the routes", sdk.CapHold, "hold/release hold/limit hold/timeout"},
+	{
+		sdk.KindTraffic, "-data-plane", "requests through the routes", sdk.CapHold,
+		"hold/release hold/limit hold/timeout hold/repeated hold/default-timeout",
+	},
 	{sdk.KindTraffic, "-data-plane", "requests through the routes", sdk.CapLatencies, "latencies/counts"},
 	{
 		sdk.KindTraffic, "-data-plane", "requests through the routes", sdk.CapOutcomes,
@@ -140,11 +145,12 @@ var needs = []need{
 func scriptNeeds() (list []need) {
 	const reads = "a command that reads the output of an instance, because the driver has no logs"
 	for capability, checks := range map[sdk.Capability]string{
-		"":                   "env/standard env/isolated destroy/children exit/status mount/mode resources/memory",
+		"": "env/standard env/isolated destroy/children exit/status mount/mode resources/memory " +
+			"destroy/signal create/runs-once",
 		sdk.CapVolumes:       "volume/writable volume/read-only",
 		sdk.CapProcesses:     "volume/owner",
 		sdk.CapUsage:         "usage/units",
-		sdk.CapTerminal:      "terminal/input",
+		sdk.CapTerminal:      "terminal/input terminal/grace",
 		sdk.CapPipes:         "pipes/streams pipes/cancelled",
 		sdk.CapHealthCommand: "health/output",
 		sdk.CapExec:          "exec/streams exec/terminal exec/user",

@@ -57,7 +57,10 @@ type Options struct {
 	Patience time.Duration  // time limit for work of the backend; 0: 30s
 	// time limit for operations that must finish at once, such as the return of a cancelled call; 0: 2s, longer on a
 	// busy machine
-	Soon         time.Duration
+	Soon time.Duration
+	// how long a request or a stop lasts in the checks that look for a fixed time limit in the driver; 0: 32s. Less than
+	// 10s also skips the checks that wait for a time limit of the contract
+	Endurance    time.Duration
 	StartTimeout time.Duration        // time limit for the start of the binary; 0: 10s
 	Progress     func(sdktest.Result) // called after each check; may be nil
 }
@@ -84,4 +87,4 @@ func (o Options) check() error {
 }
 
 // limit returns the time limit of one check.
-func (o Options) limit() time.Duration { return max(checkLimit, 10*o.Patience) }
+func (o Options) limit() time.Duration { return max(checkLimit, 10*o.Patience) + o.Endurance }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -202,4 +203,23 @@ func TestTheSuiteSeesEachField(t *testing.T) {
 			return f
 		})
 	})
+}
+
+// TestEndurance runs the checks that wait long, side by side.
+func TestEndurance(t *testing.T) {
+	soak.Only(t)
+	needEngine(t)
+	t.Parallel()
+	long := []string{"destroy/signal", "destroy/no-grace", "terminal/grace", "terminal/unattended"}
+	var group sync.WaitGroup
+	defer group.Wait()
+	for _, check := range sdktest.ComputeChecks(func(t sdktest.T) sdktest.ComputeFixture {
+		f := fixture(t, quiet, func(_ sdktest.T, d *docker.Driver) sdk.Compute { return d })
+		f.Endurance = 32 * time.Second
+		return f
+	}) {
+		if slices.Contains(long, check.Name) {
+			group.Go(func() { t.Run(check.Name, func(t *testing.T) { check.Run(t) }) })
+		}
+	}
 }

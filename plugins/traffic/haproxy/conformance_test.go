@@ -2,8 +2,10 @@ package haproxy_test
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -74,4 +76,16 @@ func conform(t *testing.T, which *regexp.Regexp, wrap func(sdktest.T, sdk.Traffi
 			check.Run(t)
 		})
 	}
+}
+
+// TestEndurance waits longer than the usual time limits of a data plane.
+func TestEndurance(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	checks := sdktest.TrafficChecks(func(t sdktest.T) sdktest.TrafficFixture {
+		f := fixture(t, func(_ sdktest.T, d sdk.Traffic) sdk.Traffic { return d })
+		f.Endurance = 32 * time.Second
+		return f
+	})
+	checks[slices.IndexFunc(checks, func(c sdktest.Check) bool { return c.Name == "switch/whole-drain" })].Run(t)
 }

@@ -2,6 +2,8 @@ package proxy_test
 
 import (
 	"context"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -82,4 +84,21 @@ func TestTheSuiteSeesEachField(t *testing.T) {
 			return f
 		})
 	})
+}
+
+// TestEndurance runs the checks that wait long, side by side.
+func TestEndurance(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	var group sync.WaitGroup
+	defer group.Wait()
+	for _, check := range sdktest.TrafficChecks(func(t sdktest.T) sdktest.TrafficFixture {
+		f := fixture(t, func(_ sdktest.T, d sdk.Traffic) sdk.Traffic { return d })
+		f.Endurance = 32 * time.Second
+		return f
+	}) {
+		if slices.Contains([]string{"switch/whole-drain", "hold/default-timeout"}, check.Name) {
+			group.Go(func() { t.Run(check.Name, func(t *testing.T) { check.Run(t) }) })
+		}
+	}
 }

@@ -50,7 +50,7 @@ var Capabilities = map[sdk.Capability]string{
 	sdk.CapTCP:           "stream/tcp",
 	sdk.CapTLS:           "tls/certificate",
 	sdk.CapTLSChallenge:  "tls/challenge",
-	sdk.CapHold:          "hold/unknown-route hold/release hold/limit hold/timeout",
+	sdk.CapHold:          "hold/unknown-route hold/release hold/limit hold/timeout hold/repeated hold/default-timeout",
 	sdk.CapLatencies:     "latencies/*",
 	sdk.CapOutcomes:      "outcomes/*",
 	sdk.CapPrefer:        "prefer/*",

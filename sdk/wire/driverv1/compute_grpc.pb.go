@@ -72,6 +72,10 @@ type ComputeServiceClient interface {
 	// the state directory or at the backend. Idempotent: an unknown or destroyed id is not an error, and concurrent calls
 	// all succeed. For an empty id the call may succeed, or fail with INVALID_CONFIG. Limit: grace and 5 min.
 	//
+	// Unless grace is 0, the driver must tell the program to stop at the beginning of grace: with SIGTERM, or as is usual
+	// for the backend. Otherwise the program cannot finish its requests or save its data. The driver must not shorten
+	// grace, also if the call is repeated with the same value.
+	//
 	// Errors: UNAVAILABLE if the backend does not answer. The instance may still run, and the daemon repeats the call.
 	Destroy(ctx context.Context, in *DestroyRequest, opts ...grpc.CallOption) (*DestroyResponse, error)
 	// Inspect reads one instance from the backend. Limit: 30 s.
@@ -419,6 +423,10 @@ type ComputeServiceServer interface {
 	// succeeded, the id cannot be created again: the driver remembers it, also if it was unknown, for at least 30 days, in
 	// the state directory or at the backend. Idempotent: an unknown or destroyed id is not an error, and concurrent calls
 	// all succeed. For an empty id the call may succeed, or fail with INVALID_CONFIG. Limit: grace and 5 min.
+	//
+	// Unless grace is 0, the driver must tell the program to stop at the beginning of grace: with SIGTERM, or as is usual
+	// for the backend. Otherwise the program cannot finish its requests or save its data. The driver must not shorten
+	// grace, also if the call is repeated with the same value.
 	//
 	// Errors: UNAVAILABLE if the backend does not answer. The instance may still run, and the daemon repeats the call.
 	Destroy(context.Context, *DestroyRequest) (*DestroyResponse, error)

@@ -153,11 +153,14 @@ type Route struct {
 	Path string `protobuf:"bytes,6,opt,name=path,proto3" json:"path,omitempty"`
 	// Absent: no TLS. Either all routes of a listener have TLS or none.
 	Tls *TLS `protobuf:"bytes,7,opt,name=tls,proto3" json:"tls,omitempty"`
-	// How long requests may stay in flight on a removed endpoint. Then their connections are closed.
+	// How long requests may stay in flight on a removed endpoint. Then their connections are closed. The driver must not
+	// end them earlier because of a change, since the operator has chosen this time for the longest requests of the
+	// service. A later Apply does not extend it. If the endpoint returns, its new requests have no deadline.
 	Drain *durationpb.Duration `protobuf:"bytes,8,opt,name=drain,proto3" json:"drain,omitempty"`
 	// JSON object of the driver's workload schema; empty: {}.
 	Config []byte `protobuf:"bytes,9,opt,name=config,proto3" json:"config,omitempty"`
-	// At most one for each revision. If no pool has weight and endpoints, requests are refused with 503.
+	// At most one for each revision. A pool without endpoints gets no share. If no pool has weight and endpoints, requests
+	// are refused with 503.
 	Pools []*Pool `protobuf:"bytes,10,rep,name=pools,proto3" json:"pools,omitempty"`
 	// HTTP: clients stay at a revision. Absent: each request is distributed by itself. Only with capability "sticky".
 	Sticky *Sticky `protobuf:"bytes,11,opt,name=sticky,proto3" json:"sticky,omitempty"`

@@ -35,6 +35,11 @@ const (
 // TrafficService forwards requests to instances. The applied state survives restarts of the driver and of the data
 // plane, and the data plane serves it while no driver runs. Unless a route says otherwise, the data plane must keep the
 // host, path, query and end-to-end headers of a request, and the status and such headers of its answer.
+//
+// The data plane must not send a POST or PATCH again if an endpoint may have got it, whatever that endpoint has
+// answered, and also if it has not answered. The request may be an order, which the service would store twice. A request
+// may go to another endpoint if its connection was refused, or if its client has set the header Idempotency-Key. If an
+// endpoint breaks off its answer, that must not look complete to the client.
 type TrafficServiceClient interface {
 	// Apply sets the desired state of one route, and returns when new requests follow it. The state is complete: pools and
 	// endpoints that it does not have are removed from the route. Requests in flight continue on endpoints that were
@@ -164,6 +169,11 @@ func (c *trafficServiceClient) CountLatencies(ctx context.Context, in *CountLate
 // TrafficService forwards requests to instances. The applied state survives restarts of the driver and of the data
 // plane, and the data plane serves it while no driver runs. Unless a route says otherwise, the data plane must keep the
 // host, path, query and end-to-end headers of a request, and the status and such headers of its answer.
+//
+// The data plane must not send a POST or PATCH again if an endpoint may have got it, whatever that endpoint has
+// answered, and also if it has not answered. The request may be an order, which the service would store twice. A request
+// may go to another endpoint if its connection was refused, or if its client has set the header Idempotency-Key. If an
+// endpoint breaks off its answer, that must not look complete to the client.
 type TrafficServiceServer interface {
 	// Apply sets the desired state of one route, and returns when new requests follow it. The state is complete: pools and
 	// endpoints that it does not have are removed from the route. Requests in flight continue on endpoints that were
