@@ -2,6 +2,7 @@ package backups
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -43,7 +44,7 @@ func TestBackupOfLongPathsAndOnAFullDisk(t *testing.T) {
 	b.MustContain(b.Must("backup", "create"), "restic cannot restore")
 }
 
-// I17: the temporary files of a snapshot leave the reserve of their disk alone.
+// I17: the temporary files of a snapshot and of a restore leave the reserve of their disk alone.
 func TestSnapshotThatDoesNotFitIsRefused(t *testing.T) {
 	soak.Only(t)
 	need.Root(t)
@@ -52,6 +53,8 @@ func TestSnapshotThatDoesNotFitIsRefused(t *testing.T) {
 	c.ApplyDiary(harness.Diary{Name: "db", Volume: "data", Word: "one"})
 	harness.ScriptIn(t, c.Node.DataDir(), "head -c 30M /dev/urandom >volumes/db/data/1/large")
 	c.Must("volume", "snapshot", "db")
+	large := filepath.Join(c.Dir, "large.instar")
+	c.Must("snapshot", "save", "-volumes", large)
 
 	disk := filepath.Join(c.Node.DataDir(), "tmp")
 	harness.FailOn(t, os.MkdirAll(disk, 0o700))
@@ -59,4 +62,16 @@ func TestSnapshotThatDoesNotFitIsRefused(t *testing.T) {
 	t.Cleanup(func() { _ = unix.Unmount(disk, unix.MNT_DETACH) })
 	c.FailsSaying([]string{"snapshot", "save", "-volumes", filepath.Join(c.Dir, "all.instar")}, "it needs 94 MiB", disk)
 	c.Must("snapshot", "save", filepath.Join(c.Dir, "state.instar"))
+	c.FailsSaying([]string{"snapshot", "restore", "-yes", large}, "it needs 94 MiB", disk)
+
+	// On a new machine, the file fits, but not beside its content.
+	small := t.TempDir()
+	harness.FailOn(t, unix.Mount("small", small, "tmpfs", 0, "size=110m,mode=700"))
+	t.Cleanup(func() { _ = unix.Unmount(small, unix.MNT_DETACH) })
+	restore := exec.CommandContext(t.Context(), harness.Built.Bin+"/instard", "restore", "-data-dir", small, large)
+	out, err := restore.CombinedOutput()
+	if err == nil || harness.Exists(filepath.Join(small, "restore")) {
+		t.Errorf("the restore has staged the file: %v", err)
+	}
+	c.MustContain(string(out), "the unpacked snapshot", small)
 }

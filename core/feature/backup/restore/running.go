@@ -89,7 +89,11 @@ func (n *Node) restoreRunning(
 	}
 	defer func() { _ = os.Remove(file.Name()) }()
 	defer func() { _ = file.Close() }() // only read since it was checked
-	if _, err := receive(file.Name(), snapshot); err != nil {
+	manifest, err := receive(file.Name(), snapshot)
+	if err != nil {
+		return core.Receipt{}, err
+	}
+	if err := checkRoomToUnpack(n.Dir, &manifest); err != nil {
 		return core.Receipt{}, err
 	}
 	return n.replace(ctx, meta, file, rebuild, n.keepMembership)

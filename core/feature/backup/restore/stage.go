@@ -16,6 +16,7 @@ import (
 	"github.com/instarhq/instar/core/platform/bucket"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/snapshotfile"
+	"github.com/instarhq/instar/core/platform/volumedir"
 )
 
 // A restore at the next start is staged in stageDir: first the checked file, and then the request, whose existence
@@ -78,8 +79,11 @@ func Keep(
 	}
 	path := filepath.Join(d.File(stageDir), stageFile)
 	manifest, err := receive(path, file)
+	if err == nil {
+		err = checkRoomToUnpack(d, &manifest)
+	}
 	if err != nil {
-		return nil, err
+		return nil, errors.Join(err, Forget(d))
 	}
 
 	// A refusal at the next start would leave a node that takes no other snapshot. So the state is checked now, unless
@@ -118,7 +122,11 @@ func receive(path string, from io.Reader) (core.Manifest, error) {
 	if err != nil {
 		return core.Manifest{}, fmt.Errorf("restore: %w", err)
 	}
-	_, err = io.Copy(f, from)
+	out := volumedir.Spare(f)
+	_, err = io.Copy(out, from)
+	if err == nil {
+		err = out.Check()
+	}
 	if err == nil {
 		err = f.Sync()
 	}
@@ -135,6 +143,16 @@ func receive(path string, from io.Reader) (core.Manifest, error) {
 	defer r.Close()
 	err = r.Verify()
 	return r.Manifest, errors.Join(err, f.Close())
+}
+
+// checkRoomToUnpack returns an error if the state and the artifacts of a received snapshot file would take the room of
+// the applications (I17). The file is compressed, so its own size says little.
+func checkRoomToUnpack(d *datadir.Dir, manifest *core.Manifest) error {
+	bytes := manifest.State.Bytes
+	for _, a := range manifest.Artifacts {
+		bytes += a.Bytes
+	}
+	return volumedir.CheckRoomFor(d.Path(), "the unpacked snapshot", bytes)
 }
 
 // Pending reads the staged request; nil if there is none.

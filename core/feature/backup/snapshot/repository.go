@@ -13,6 +13,7 @@ import (
 	"github.com/instarhq/instar/core/audit"
 	"github.com/instarhq/instar/core/platform/bucket"
 	"github.com/instarhq/instar/core/platform/snapshotfile"
+	"github.com/instarhq/instar/core/platform/volumedir"
 )
 
 // Scratch restores a state into an empty directory, like a new cluster, and returns the result.
@@ -47,10 +48,10 @@ func (k *Repository) Save(
 	defer func() { _ = os.Remove(spool.Name()) }()
 	defer func() { _ = spool.Close() }() // the file was read completely
 	// The name describes the content, so the file must be complete first.
-	out := spare(spool)
+	out := volumedir.Spare(spool)
 	manifest, err := k.Maker.Write(ctx, out, parts)
 	if err == nil {
-		err = out.check()
+		err = out.Check()
 	}
 	if err != nil {
 		return core.SnapshotFile{}, manifest, err
@@ -178,6 +179,9 @@ func (k *Repository) restore(ctx context.Context, snapshot *snapshotfile.Reader,
 		return fmt.Errorf("drill: %w", err)
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
+	if err := volumedir.CheckRoomFor(dir, "the state", snapshot.Manifest.State.Bytes); err != nil {
+		return err
+	}
 	state, err := snapshot.State()
 	if err != nil {
 		return err

@@ -14,6 +14,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/snapshotfile"
+	"github.com/instarhq/instar/core/platform/volumedir"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -138,10 +139,10 @@ func spool(path string, write func(io.Writer) error) (core.Part, error) {
 		return core.Part{}, err
 	}
 	sum := sha256.New()
-	out := spare(f)
+	out := volumedir.Spare(f)
 	err = write(io.MultiWriter(out, sum))
 	if err == nil {
-		err = out.check()
+		err = out.Check()
 	}
 	if closing := f.Close(); err == nil {
 		err = closing
@@ -150,5 +151,5 @@ func spool(path string, write func(io.Writer) error) (core.Part, error) {
 		_ = os.Remove(path) // its directory is removed later
 		return core.Part{}, err
 	}
-	return core.Part{Bytes: out.bytes, Digest: core.Digest("sha256:" + hex.EncodeToString(sum.Sum(nil)))}, nil
+	return core.Part{Bytes: out.Size(), Digest: core.Digest("sha256:" + hex.EncodeToString(sum.Sum(nil)))}, nil
 }
