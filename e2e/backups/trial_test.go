@@ -1,9 +1,16 @@
 package backups
 
 import (
+	"encoding/pem"
 	"fmt"
+	"io"
 	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -44,6 +51,46 @@ func (o *outside) folder(name string) string {
 	return dir
 }
 
+// authority returns the block acme of a node. Its authority asks for a DNS record, and the command that sets the record
+// only counts its calls. So no order gets further.
+func (o *outside) authority() string {
+	var calls atomic.Int64
+	o.counts["the certificate authority"] = func() int { return int(calls.Load()) }
+	const host = `{"type": "dns", "value": "shop.example.com"}`
+	answers := map[string]string{
+		"/directory": `{"newNonce": "URL/nonce", "newAccount": "URL/account", "newOrder": "URL/order"}`,
+		"/account":   `{"status": "valid"}`,
+		"/order":     `{"status": "pending", "identifiers": [` + host + `], "authorizations": ["URL/proof"]}`,
+		"/proof": `{"status": "pending", "identifier": ` + host + `,
+			"challenges": [{"type": "dns-01", "status": "pending", "url": "URL/challenge", "token": "token"}]}`,
+	}
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Replay-Nonce", strconv.FormatInt(calls.Add(1), 10))
+		w.Header().Set("Location", "https://"+r.Host+r.URL.Path)
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = io.WriteString(w, strings.ReplaceAll(answers[r.URL.Path], "URL", "https://"+r.Host)) // it is asked again
+	}))
+	o.t.Cleanup(server.Close)
+
+	root := filepath.Join(o.t.TempDir(), "root.pem")
+	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	harness.FailOn(o.t, os.WriteFile(root, certificate, 0o600))
+	return fmt.Sprintf(`acme {
+		  directory = "%s/directory"
+		  root      = %q
+		  dns "command" {
+		    zones   = ["example.com"]
+		    command = ["sh", "-c", "mktemp -p %s; false"]
+		  }
+		}`, server.URL, root, o.folder("the name server"))
+}
+
+// withoutResolvers runs a command that finds no name server, so that it asks none for the aliases of a DNS record.
+func withoutResolvers(command []string) []string {
+	const script = `[ ! -e /etc/resolv.conf ] || mount --bind /dev/null /etc/resolv.conf && exec "$@"`
+	return append([]string{"unshare", "--mount", "sh", "-c", script, "sh"}, command...)
+}
+
 func (o *outside) count() map[string]int {
 	now := map[string]int{}
 	for name, count := range o.counts {
@@ -60,15 +107,18 @@ func (o *outside) awaitAll(c *harness.Cluster, before map[string]int) {
 }
 
 // A trial restore beside the real cluster sends nothing to its receivers, and a later real restore has another origin.
+// TestSharedStoryStandIn in e2e/drivers makes such a trial beside a cluster that has machines in a cloud.
 func TestTrialTouchesNothingOfTheRealCluster(t *testing.T) {
 	soak.Only(t)
 	need.Root(t)
 	t.Parallel()
 	o := &outside{t: t, counts: map[string]func() int{}}
-	config := harness.Declare(t, fmt.Sprintf(`compute "process" "local" {}
+	config := harness.Declare(t, `compute "process" "local" {}
 		traffic "proxy" "local" {}
-		acme { directory = "https://%s/directory" }`, o.port("the certificate authority")))
-	start := func() *harness.Cluster { return harness.StartCluster(t, node.Options{Config: config}, func(string) {}) }
+		`+o.authority())
+	start := func() *harness.Cluster {
+		return harness.StartCluster(t, node.Options{Config: config, Wrap: withoutResolvers}, func(string) {})
+	}
 
 	original := start()
 	original.ApplyDiary(harness.Diary{Name: "db", Volume: "data", Word: "one"})
