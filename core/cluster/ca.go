@@ -19,7 +19,10 @@ type authorityBody struct {
 	PEM []byte `json:"pem"` // certificate and key
 }
 
-func (c *Cluster) caPath() string { return filepath.Join(IdentityDir(c.cfg.DataDir), caFile) }
+// AuthorityFile returns the path of the CA with its key in the data directory of a voter.
+func AuthorityFile(dataDir string) string { return filepath.Join(IdentityDir(dataDir), caFile) }
+
+func (c *Cluster) caPath() string { return AuthorityFile(c.cfg.DataDir) }
 
 // loadAuthority reads the CA, if this node has the key.
 func (c *Cluster) loadAuthority() error {
@@ -38,7 +41,7 @@ func (c *Cluster) loadAuthority() error {
 
 // HasAuthority reports whether a data directory has the key of the CA.
 func HasAuthority(dataDir string) bool {
-	_, err := ca.Load(filepath.Join(IdentityDir(dataDir), caFile))
+	_, err := ca.Load(AuthorityFile(dataDir))
 	return err == nil
 }
 

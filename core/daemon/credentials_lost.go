@@ -2,6 +2,9 @@ package daemon
 
 import (
 	"fmt"
+	"maps"
+	"net"
+	"slices"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/cluster"
@@ -29,9 +32,23 @@ func (d *Daemon) openCredentials(record *cluster.Record) (*credentials.Store, er
 	switch {
 	case cluster.HasAuthority(d.cfg.DataDir):
 		return nil, refusal.WithHint("%s", renew)
-	case record.Role == core.RoleVoter:
-		return nil, refusal.WithHint("copy identity/ca.pem from another voter into %s, with its mode. Then %s", dir, renew)
+	case record.Role == core.RoleVoter && len(record.Peers) > 1:
+		return nil, refusal.WithHint("%s. Then %s", adviseToCopyAuthority(d.cfg.DataDir, record), renew)
 	}
 	return nil, refusal.WithHint("run `instar cluster remove %s` on another node, and join again with %s",
 		record.Node, aside.NewDataDir)
+}
+
+// adviseToCopyAuthority names the command that gets the key of the CA from another voter. The node cannot ask for it,
+// because it has no certificate to prove who it is.
+func adviseToCopyAuthority(dataDir string, record *cluster.Record) string {
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(record.Peers)), func(n string) bool { return n == record.Node })
+	host, _, _ := net.SplitHostPort(record.Peers[others[0]]) // it was checked when the member joined
+	dir, file := aside.Quote(cluster.IdentityDir(dataDir)), aside.Quote(cluster.AuthorityFile(dataDir))
+
+	// The file there is damaged if it exists, and install keeps it under another name.
+	return fmt.Sprintf("this node needs the key of the CA, which every other voter has. To copy it from %s, run "+
+		"`install -d -m 700 %s && ssh %s sudo cat %s | install -m 600 --backup=numbered /dev/stdin %s` as the user of "+
+		"instard. If %[1]s is not a voter, or has another data directory, change the host or the path after ssh",
+		others[0], dir, aside.Quote(host), aside.Quote(file), file)
 }
