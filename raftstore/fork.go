@@ -166,14 +166,15 @@ func (s *Store) findCommon(other forward.Peer) (uint64, error) {
 
 // stopForked marks the store, and stops it. Without the mark, the next start would find the fork again.
 func (s *Store) stopForked(common uint64) {
-	fork := s.describeFork(common)
+	fork := s.DescribeAfter(common)
 	if err := durable.WriteJSON(s.dir.file(forkFile), fork); err != nil {
 		s.config.Logger.Error("cannot mark the store as forked", "error", err)
 	}
 	s.fail(s.forkError(fork))
 }
 
-func (s *Store) describeFork(common uint64) core.Fork {
+// DescribeAfter lists what a log would lose if it ended with the record common.
+func (s *Store) DescribeAfter(common uint64) core.Fork {
 	fork := core.Fork{Found: s.config.Now().UTC().Round(0), Common: common, Size: s.Seq()}
 	var revocations, others []core.LostRecord
 	for seq := common + 1; seq <= fork.Size; seq++ {

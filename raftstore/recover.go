@@ -23,6 +23,8 @@ type RecoverConfig struct {
 	Node string // the node of the directory
 	// Address is the new address of the node; empty: unchanged.
 	Address string
+	// UsedGeneration is a generation that the cluster has had, if the store may be older. The new one is higher.
+	UsedGeneration uint64
 	// Meta has the principal and the reason for the record of the recovery. The default verb is "cluster.recover".
 	Meta core.Meta
 	// Also returns additional writes for the same record, based on the current state, such as the removal of the lost
@@ -204,7 +206,7 @@ func (s *Store) recovered(ctx context.Context, config RecoverConfig, result *Rec
 		return nil, err
 	}
 	identity := s.machine.Identity()
-	identity.Generation++
+	identity.Generation = max(identity.Generation, config.UsedGeneration) + 1
 	identity.Branch = newBranch()
 	err = incoming.Rename(identity, func(old core.TreeHead, lastTime int64) ([]byte, error) {
 		result.Previous = old

@@ -134,6 +134,8 @@ type RestoreOptions struct {
 	// AcceptDamage restores a snapshot with damaged records, if all current objects are intact. Those records become
 	// holes of the log.
 	AcceptDamage bool
+	// UsedGeneration is a generation that the snapshot's cluster has had on this machine. The new one is higher.
+	UsedGeneration uint64
 }
 
 // RestoreWith is RestoreOver with more options.
@@ -171,6 +173,7 @@ func (s *Store) RestoreWith(
 	if err != nil {
 		return core.Receipt{}, err
 	}
+	identity.Generation = max(identity.Generation, options.UsedGeneration+1)
 	also, err := options.Besides(incoming)
 	if err != nil {
 		return core.Receipt{}, err

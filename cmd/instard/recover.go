@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"os/user"
 	"strings"
@@ -88,6 +89,9 @@ func recoverCluster(c *cli.Context) error {
 		fmt.Fprintf(w, "the last %d entries of the log are kept, although it is unknown whether they were acknowledged\n",
 			r.Uncertain)
 	}
+	if r.Older != nil {
+		printLoss(w, r.Older)
+	}
 	if len(r.Former) > 0 {
 		fmt.Fprintf(w, "removed members: %s. Each must join again with %s\n",
 			strings.Join(r.Former, " "), aside.NewDataDir)
@@ -96,4 +100,22 @@ func recoverCluster(c *cli.Context) error {
 	}
 	fmt.Fprintf(w, "next: start instard here\n")
 	return nil
+}
+
+// printLoss lists the changes that an older store lacks.
+func printLoss(w io.Writer, older *daemon.OlderStore) {
+	if older.Revoked > 0 {
+		fmt.Fprintf(w, "tokens that are revoked again: %d\n", older.Revoked)
+	}
+	if len(older.Lost) > 0 {
+		fmt.Fprintf(w, "the store lacks these changes; repeat those that you still want:\n")
+	}
+	for _, change := range older.Lost {
+		fmt.Fprintf(w, "  %s  %s  %s %s\n",
+			change.Time.UTC().Format(time.DateTime+" UTC"), change.Principal, change.Verb, change.Object)
+	}
+	if !older.IsComplete {
+		fmt.Fprintf(w, "the store may lack other changes, which this node has not listed\n")
+	}
+	fmt.Fprintf(w, "no instance starts or stops before you approve the recovery; instar status shows how\n")
 }

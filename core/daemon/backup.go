@@ -12,6 +12,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/cluster"
 	"github.com/instarhq/instar/core/feature/backup/restore"
+	"github.com/instarhq/instar/core/platform/storemark"
 	"github.com/instarhq/instar/raftstore"
 )
 
@@ -37,7 +38,10 @@ func (d *Daemon) signer() (note.Signer, string, error) {
 }
 
 // backupStore implements backup.Store.
-type backupStore struct{ *raftstore.Store }
+type backupStore struct {
+	*raftstore.Store
+	usedGeneration uint64 // see raftstore.RestoreOptions
+}
 
 // RestoreOver implements restore.Store.
 func (s backupStore) RestoreOver(
@@ -45,7 +49,7 @@ func (s backupStore) RestoreOver(
 	corrections func(restore.Lister) ([]core.Op, error),
 ) (core.Receipt, error) {
 	return s.RestoreWith(ctx, content, meta, raftstore.RestoreOptions{
-		IsEmpty: isEmpty, AcceptDamage: acceptDamage,
+		IsEmpty: isEmpty, AcceptDamage: acceptDamage, UsedGeneration: s.usedGeneration,
 		Besides: func(snapshot raftstore.Lister) ([]core.Op, error) { return corrections(snapshot) },
 	})
 }
@@ -81,9 +85,12 @@ func tryOut(ctx context.Context, dir string, file io.Reader) (services int, head
 
 // restoreStaged restores a prepared snapshot into the new store.
 func (d *Daemon) restoreStaged(ctx context.Context) error {
-	node := &restore.Node{
-		Name: d.cfg.Node, Address: d.memberAddress(), Dir: d.dir, Store: backupStore{d.store}, Logger: d.log,
+	store, mark := backupStore{Store: d.store}, storemark.Read(d.dir.Path())
+	if request, _ := restore.Pending(d.dir); request != nil && request.Manifest.ClusterID == mark.Cluster {
+		store.usedGeneration = mark.Generation // the drivers refuse a lower one
 	}
+
+	node := &restore.Node{Name: d.cfg.Node, Address: d.memberAddress(), Dir: d.dir, Store: store, Logger: d.log}
 	begun, err := node.Begin(ctx)
 	if err != nil || begun.Record == nil {
 		return err

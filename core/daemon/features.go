@@ -70,7 +70,7 @@ func (d *Daemon) startFeatures(context.Context) error {
 	transfers := d.backupWorker()
 	d.features.Backup, err = backup.New(backup.Config{
 		Node: d.cfg.Node, Address: d.memberAddress(), Version: d.cfg.Version, Level: d.cfg.level(), Dir: d.dir,
-		Signer: signer, Key: public, State: d.state, Store: backupStore{d.store}, Engine: d.engine,
+		Signer: signer, Key: public, State: d.state, Store: backupStore{Store: d.store}, Engine: d.engine,
 		Volumes: d.features.Volumes, Artifacts: d.artifacts, Secrets: d.secrets, Scratch: tryOut, Transfers: transfers,
 		Restart: func() { d.cancel(ErrRestored) }, Drills: d.drills(),
 		CatchUp: d.current, Stopping: d.ctx.Done(), Now: now, Wall: d.wall.Now, Logger: d.log,

@@ -36,6 +36,7 @@ func (d *Daemon) parts() []part {
 		{"store", everyNode, d.openStore, func() error { return d.store.Close() }},
 		{"identity of the cluster", memberOnly, d.awaitIdentity, nil},
 		{"state", everyNode, d.startState, nil},
+		{"mark of the store", everyNode, d.startMarking, nil},
 		{"fences", memberOnly, d.startFences, nil},
 		{"drills", everyNode, d.startDrills, nil},
 		{"drivers", everyNode, d.startDrivers, func() error { return d.host.Close() }},

@@ -52,6 +52,9 @@ func (d *Daemon) openStore(ctx context.Context) (err error) {
 	if err := d.restoreStaged(ctx); err != nil {
 		return errors.Join(err, d.store.Close())
 	}
+	if err := d.checkStoreIsNotOlder(); err != nil {
+		return errors.Join(err, d.store.Close())
+	}
 	if d.member != nil {
 		d.serveMesh()
 	}

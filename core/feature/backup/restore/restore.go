@@ -21,6 +21,7 @@ import (
 	"github.com/instarhq/instar/core/node/artifacts"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/snapshotfile"
+	"github.com/instarhq/instar/core/platform/storemark"
 )
 
 // Store is the store that a snapshot is restored into.
@@ -97,7 +98,7 @@ func (n *Node) restoreStaged(ctx context.Context, request *Staged) (core.Receipt
 		RequestID: request.RequestID,
 	}
 	n.acceptsDamage = request.AcceptDamage
-	receipt, err := n.replace(ctx, meta, file, request.Rebuild, n.newMembership)
+	receipt, err := n.replace(ctx, meta, file, request.Rebuild, n.correctStaged(&request.Manifest))
 	if err == nil {
 		n.Logger.Info("restored from a snapshot; nothing changes before the recovery is approved",
 			"origin", receipt.Origin, "record", receipt.Seq,
@@ -137,6 +138,25 @@ func (n *Node) keepMembership(ctx context.Context, snapshot Lister) ([]core.Op, 
 	}
 	tokens, err := cluster.KeepTokens(ctx, n.Store, snapshot)
 	return append(members, tokens...), err
+}
+
+// correctStaged returns the corrections for a staged snapshot. If this node has had a later state of that cluster, the
+// tokens that were revoked in it stay revoked.
+func (n *Node) correctStaged(manifest *core.Manifest) corrections {
+	mark := storemark.Read(n.Dir.Path())
+	position := storemark.Position{Cluster: manifest.ClusterID, Generation: manifest.Generation, Seq: manifest.Head.Size}
+	return func(ctx context.Context, snapshot Lister) ([]core.Op, error) {
+		ops, err := n.newMembership(ctx, snapshot)
+		if err != nil || !mark.IsAheadOf(position) {
+			return ops, err
+		}
+		revocations, err := mark.Revocations(ctx, snapshot)
+
+		// A standalone node has deleted all join tokens already.
+		return slices.Concat(ops, slices.DeleteFunc(revocations, func(r core.Op) bool {
+			return slices.ContainsFunc(ops, func(op core.Op) bool { return op.Kind == r.Kind && op.ID == r.ID })
+		})), err
+	}
 }
 
 // newMembership returns the corrections for the first start of a machine.
