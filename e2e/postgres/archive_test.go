@@ -53,6 +53,18 @@ func TestArchiveInADirectory(t *testing.T) {
 		s.shell("chmod -R u+w " + dir + "; (instar status || true) | grep 'task archive-check has failed'")
 		s.shell(check)
 	})
+	s.step("a new primary fills a gap", func(s *site) {
+		lost := s.archiveSegment()
+		s.archiveSegment()
+		s.shell("rm " + dir + "/archive/pg_1/*/*/" + lost + "-*")
+		s.wantFailure(check, "it lacks "+lost)
+
+		roles := s.roles()
+		s.must(s.Switchover(s.Context(), roles))
+		s.roles()
+		s.shell("until instar status pg | grep -E '^" + roles.Standby + " .*primary'; do sleep 1; done; " + check)
+		s.archiveSegment() // the next step needs two segments of the new timeline
+	})
 	s.step("gap", func(s *site) {
 		s.shell("rm $(ls " + dir + "/archive/pg_1/*/*/*.zst | tail -n 2 | sed 1q)")
 		s.wantFailure(check, "has a gap")

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lib/pq"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/e2e/lib/machine"
@@ -34,6 +36,7 @@ func TestGuide(t *testing.T) {
 
 	s.step("application", (*site).connectApplication)
 	s.step("operating", (*site).operate)
+	s.step("another database", (*site).addDatabase)
 	s.step("release of db", (*site).releaseHAProxy)
 	s.step("etcd's calls take the shortcut to the relay", func(s *site) {
 		waittest.Until(s, "a connection", func() bool {
@@ -75,6 +78,45 @@ func (s *site) operate() {
 	if after := s.query(digest); after != before {
 		s.Errorf("the table had the digest %s, and has %s after the import", before, after)
 	}
+}
+
+// blog returns the address of the guide's other database.
+func (s *site) blog() *url.URL {
+	address := s.URL(s.Machines[0])
+	address.User, address.Path = url.UserPassword("blog", s.Password), "blog"
+	return address
+}
+
+// addBlog runs the guide's commands for another database. An editor has ended the password's line.
+func (s *site) addBlog() {
+	s.must(s.WriteSecret("blog-password", s.Password+"\n"))
+	s.shell(guide(s.T, "Another database with its own user", "sh")[0])
+	_, err := s.QueryAt(s.Context(), s.blog(), "create table posts as select 'first' as title")
+	s.must(err)
+}
+
+func (s *site) addDatabase() {
+	s.addBlog()
+	for user, database := range map[string]string{"app": "blog", "blog": "app"} {
+		address := s.blog()
+		address.User, address.Path = url.UserPassword(user, s.Password), database
+		if _, err := s.QueryAt(s.Context(), address, "select 1"); pq.As(err, "42501") == nil {
+			s.Errorf("%s in the database %s: want a lack of privilege, got %v", user, database, err)
+		}
+	}
+	s.query("select 1")
+
+	// libpq normalizes the ligature and the no-break space at a login, so the verifier must have done the same.
+	const add, ligature = " | instar run db -- python3 account.py add ", "o\ufb03ce\u00a0key"
+	s.shell("echo " + ligature + add + "blog")
+	address := s.blog()
+	address.User = url.UserPassword("blog", ligature)
+	_, err := machine.Execute(s.Context(), s.Lab.WrapClient([]string{"psql", address.String(), "-c", "table posts"})...)
+	s.must(err)
+
+	s.wantFailure("echo other"+add+"postgres", "is a superuser")
+	s.wantFailure("echo other"+add+"app", "is the secret pg-password")
+	s.wantFailure("echo"+add+"blog", "must have the password")
 }
 
 // releaseHAProxy wants that no statement fails. Each takes a second, so some are in flight whenever an instance leaves.

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lib/pq"
+
 	"github.com/instarhq/instar/e2e/lib/harness"
 	"github.com/instarhq/instar/e2e/lib/patroni"
 	"github.com/instarhq/instar/e2e/soak"
@@ -26,6 +28,8 @@ func TestVersion15Becomes17(t *testing.T) {
 	s.shell("echo '# none' | instar secret set pg-archive")
 	s.apply()
 	s.wantNoLoss("the module")
+	s.addBlog()
+	s.asSuperuser("alter database blog connection limit 7")
 	const withAPI3 = "instar run pg-1 -- env ETCD_API=3 python3 start.py"
 	s.wantFailure(withAPI3, "can lose writes")
 
@@ -40,7 +44,11 @@ func TestVersion15Becomes17(t *testing.T) {
 	s.Inputs["serve"] = `"pg-v17"`
 	s.must(s.Declare())
 	s.wantFailure(applying, "pg-v17 has no database app, so the clients stay where they are")
-	s.shell(commands[0] + applying)
+	s.shell(commands[0])
+	if _, err := s.QueryAt(t.Context(), s.blog(), "delete from posts"); pq.As(err, "53300") == nil {
+		t.Errorf("after the copy, want the old database blog closed, got %v", err)
+	}
+	s.shell(applying)
 	s.wantNoLoss("the new version")
 	s.wantVersion("17.")
 	s.wantFailure(commands[0], "has data already")
@@ -56,5 +64,10 @@ func (s *site) wantVersion(want string) {
 	s.Helper()
 	if got := s.query("show server_version"); !strings.HasPrefix(got, want) {
 		s.Errorf("the clients have version %s, want %s", got, want)
+	}
+
+	const statement = "select title || ' ' || datconnlimit from posts, pg_database where datname = 'blog'"
+	if got, err := s.QueryAt(s.Context(), s.blog(), statement); got != "first 7" {
+		s.Errorf("the database blog has the row and the connection limit %q: %v", got, err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"sync"
 	"sync/atomic"
 
 	"github.com/instarhq/instar/e2e/lib/seaweed"
@@ -22,7 +23,8 @@ instar apply . -yes
 
 // Store is SeaweedFS as the place of archives. It outlives a site. Call Close at the end.
 type Store struct {
-	Refuses atomic.Bool // it denies all requests
+	Refuses atomic.Bool  // it denies all requests
+	Pause   sync.RWMutex // while it is locked, the store accepts requests and does not answer
 
 	server *seaweed.Server
 	fronts []*httptest.Server
@@ -54,6 +56,9 @@ func (st *Store) Serve(ctx context.Context, s *Site) error {
 
 	proxy := httputil.NewSingleHostReverseProxy(target)
 	front := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		st.Pause.RLock()
+		defer st.Pause.RUnlock()
+
 		if st.Refuses.Load() {
 			http.Error(w, "the account is suspended", http.StatusForbidden)
 			return

@@ -22,8 +22,8 @@ locals {
 
   db_files = ["account.py", "haproxy.cfg", "member.py"]
   member_files = [
-    "account.py", "archive.py", "dcs.json", "member.py", "origin.py", "patroni.sh", "push.py", "recovery.py", "repository.py",
-    "set.sh", "settings.py", "start.py", "trial.py", "wal.py",
+    "account.py", "archive.py", "config.py", "dcs.json", "member.py", "origin.py", "patroni.sh", "probe.sh", "push.py",
+    "recovery.py", "repository.py", "set.sh", "settings.py", "start.py", "trial.py", "wal.py",
   ]
   configs = { for name in distinct(concat(local.db_files, local.member_files)) : name => "${local.prefix}pg-${split(".", name)[0]}" }
 }

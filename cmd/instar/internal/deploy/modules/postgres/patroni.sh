@@ -4,6 +4,8 @@
 key=$PWD/key.pem host=pg-${INSTAR_SERVICE##*-} etcd=etcd3 archive=off timeout=0
 [ "$ETCD_API" = 2 ] && etcd=etcd
 [ "$ARCHIVE" = true ] && archive=on timeout=30s
+clients=host
+[ "$REQUIRE_TLS" = true ] && clients=hostssl
 login="{ username: postgres, sslmode: verify-ca, sslrootcert: $key, sslcert: $key, sslkey: $key }"
 parameters=${PARAMETERS#\{} # a JSON object, whose members join those below
 
@@ -11,7 +13,11 @@ parameters=${PARAMETERS#\{} # a JSON object, whose members join those below
 namespace=service log=INFO data=data/pg api=$host:8008 sql=$host:5432
 [ -n "$TRIAL" ] && namespace=trial log=ERROR data=$TRIAL api=trial.invalid:8008 sql=trial.invalid:5432
 
+# patronictl reports success for any edit, also for one that the configuration below overrides.
+case "$*" in patronictl*\ edit-config*) set -- python3 config.py "$@" ;; esac
+
 # dcs.json allows any lag at a failover, because with API 2 a restored backup is behind what etcd remembers.
+# It gives a crashed primary no time to start again, because with a full disk that never succeeds.
 PATRONI_CONFIGURATION="
 namespace: /$namespace/
 scope: '${INSTAR_SERVICE%-*}'
@@ -32,7 +38,7 @@ postgresql:
   bin_dir: /usr/lib/postgresql/$POSTGRES/bin
   basebackup: { checkpoint: fast }
   authentication: { superuser: $login, replication: $login }
-  pg_hba: ['hostssl all,replication postgres all cert', host all postgres all reject, host all all all scram-sha-256]
+  pg_hba: ['hostssl all,replication postgres all cert', host all postgres all reject, $clients all all all scram-sha-256]
   parameters: {
     archive_mode: '$archive', archive_timeout: $timeout,
     archive_command: 'python3 $PWD/push.py %p # pgbackrest looks for its name here',

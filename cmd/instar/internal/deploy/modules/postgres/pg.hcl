@@ -10,13 +10,6 @@ locals {
     tcp_keepalives_interval = "5"
     tcp_keepalives_count    = "4"
   }
-
-  # A standby is ready if it has caught up, and if Patroni has chosen a successor for the primary.
-  api   = "${local.curl}:$INSTAR_PORT_API"
-  ready = <<-EOT
-    ${local.api}/primary 2>/dev/null || { ${local.api}/replica?lag=16MB >/dev/null && ${local.api}/cluster | grep -q sync_standby &&
-      psql -h $LISTEN -p $INSTAR_PORT_SQL -Atc 'select status from pg_stat_wal_receiver' | grep -qx streaming; }
-  EOT
 }
 
 # Each entry is a database of three members.
@@ -32,6 +25,8 @@ dynamic "service" {
       ETCD_API   = lookup(each.value, "etcd_api", "3")
       PARAMETERS = jsonencode(merge(local.parameters, var.parameters))
       RECOVERY   = local.recovers[each.key] ? "${local.prefix}${each.value.recover} ${each.value.to}" : null
+
+      REQUIRE_TLS = var.require_tls
     })
 
     # In each ensemble, the members call each other pg-1 to pg-3, as in the certificate.
@@ -71,7 +66,7 @@ dynamic "service" {
 
     # It fails if the loop of Patroni hangs.
     health "command" {
-      command     = ["sh", "-c", "${local.api}/liveness"]
+      command     = ["sh", "-c", "${local.curl}:$INSTAR_PORT_API/liveness"]
       interval    = "5s"
       timeout     = "10s"
       failures    = 5
@@ -86,12 +81,12 @@ dynamic "service" {
       allow_together = local.recovers[each.key]
 
       primary "command" {
-        command  = ["sh", "-c", "${local.api}/primary"]
+        command  = ["sh", "probe.sh", "primary"]
         interval = "10s"
         timeout  = "10s"
       }
       ready "command" {
-        command  = ["sh", "-c", local.ready]
+        command  = ["sh", "probe.sh", "ready"]
         interval = "10s"
         timeout  = "10s"
       }

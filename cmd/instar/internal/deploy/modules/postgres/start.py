@@ -9,6 +9,7 @@ from importlib.metadata import version
 from importlib.util import find_spec
 from pathlib import Path
 
+import config
 import member
 import origin
 import recovery
@@ -44,25 +45,6 @@ def check_versions() -> None:
         raise Failure(f"the data is of PostgreSQL {stored}: set postgres = {stored} in the entry of {ENSEMBLE}")
     if not (member.BIN / "postgres").exists():
         raise Failure(f"PostgreSQL {VERSION} is not installed; postgres in the entry of {ENSEMBLE} chooses the version")
-
-
-def check_parameters() -> None:
-    """Patroni would leave out a wrong setting, and wait for ever for a server that lacks a library."""
-    parameters: dict[str, str] = json.loads(os.environ["PARAMETERS"])
-    options = [f"--{name}={value}" for name, value in parameters.items()]
-    asked = subprocess.run(  # with -C, the server only prints a setting
-        [member.BIN / "postgres", "-C", "port", "-D", member.HERE, "--config_file=/dev/null", *options],
-        capture_output=True, errors="replace", check=False,
-    )
-    if asked.returncode != 0:
-        reasons = "; ".join(line.partition(":  ")[2] or line for line in asked.stderr.splitlines())
-        raise Failure(f"PostgreSQL {VERSION} refuses an entry of parameters: {reasons}")
-
-    for entry in parameters.get("shared_preload_libraries", "").split(","):
-        name = entry.strip().strip('"').removeprefix("$libdir/").removesuffix(".so")
-        is_elsewhere = "/" in name or "dynamic_library_path" in parameters
-        if name and not is_elsewhere and not (member.BIN.parent / "lib" / f"{name}.so").exists():
-            raise Failure(f"shared_preload_libraries has {name}, which is not installed for PostgreSQL {VERSION}")
 
 
 def check_api() -> None:
@@ -107,6 +89,7 @@ def follow_restore(name: str) -> None:
 
 def prepare() -> None:
     check_api()
+    config.add_new_entries()
     if "INSTAR_RESTORE" in os.environ:
         follow_restore(os.environ["INSTAR_RESTORE"])
     elif not (DATA / "PG_VERSION").exists():
@@ -126,7 +109,7 @@ def serve_backups() -> None:
 def start() -> None:
     check_packages()
     check_versions()
-    check_parameters()
+    config.check_parameters(json.loads(os.environ["PARAMETERS"]))
     shutil.rmtree(recovery.SCRATCH, ignore_errors=True)
 
     member.with_etcd(prepare)

@@ -64,6 +64,12 @@ variable "retention_days" {
   }
 }
 
+variable "require_tls" {
+  description = "whether PostgreSQL refuses the login of a client without TLS"
+  type        = bool
+  default     = false
+}
+
 variable "image" {
   description = "an image of this folder's Dockerfile; without it, the services are processes"
   type        = string
