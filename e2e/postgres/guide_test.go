@@ -37,6 +37,7 @@ func TestGuide(t *testing.T) {
 	s.step("application", (*site).connectApplication)
 	s.step("operating", (*site).operate)
 	s.step("another database", (*site).addDatabase)
+	s.step("large dump", (*site).moveLargeDump)
 	s.step("release of db", (*site).releaseHAProxy)
 	s.step("etcd's calls take the shortcut to the relay", func(s *site) {
 		waittest.Until(s, "a connection", func() bool {
