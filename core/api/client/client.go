@@ -111,7 +111,7 @@ func (c *Client) send(ctx context.Context, req call) (*http.Response, error) {
 		}
 		unreachable := errors.Is(err, ErrUnreachable)
 		switch {
-		case req.file != nil || !core.Retryable(err), hasWaitedForSource(err, time.Since(began)):
+		case req.file != nil || !core.Retryable(err), hasWaitedForSource(err, time.Since(began)), isHanging(err):
 			return nil, err
 		case unreachable && unknown && attempt < attemptsUnknown:
 		case unreachable && unknown:
@@ -186,6 +186,7 @@ func (c *Client) once(ctx context.Context, req call, payload []byte) (*http.Resp
 	if err != nil {
 		return nil, c.transportError(ctx, req, err)
 	}
+	resp.Body = c.explainHanging(req, resp.Body)
 	if resp.StatusCode < 300 && req.isWhole {
 		return c.readWhole(ctx, req, resp)
 	}
@@ -200,6 +201,9 @@ func (c *Client) once(ctx context.Context, req call, payload []byte) (*http.Resp
 func (c *Client) transportError(ctx context.Context, req call, err error) error {
 	if ctx.Err() != nil {
 		return fmt.Errorf("%s %s: %w", req.method, req.path, ctx.Err())
+	}
+	if isHanging(err) {
+		return c.hangingError(req)
 	}
 	if refusal := c.certificateError(err); refusal != nil {
 		return refusal

@@ -236,7 +236,8 @@ func (r *roster) exchange(ctx context.Context, req call, send sender) (*http.Res
 		if core.Retryable(err) {
 			r.doubt(v)
 		}
-		if isFresh || req.file != nil || !errors.Is(err, ErrUnreachable) {
+		isUnsent := errors.Is(err, ErrUnreachable) && !isHanging(err)
+		if isFresh || req.file != nil || !isUnsent {
 			return nil, err
 		}
 	}

@@ -71,13 +71,14 @@ func openOne(o Options) (*Client, error) {
 		}
 		e.transport.ForceAttemptHTTP2 = true
 	}
-	c := &Client{endpoint: e, http: &http.Client{Transport: e.transport, CheckRedirect: neverRedirect}, version: o.Version}
+	c := &Client{endpoint: e, version: o.Version}
+	c.http = &http.Client{Transport: c.watchedTransport(), CheckRedirect: neverRedirect}
 	if o.Token != "" {
 		if !secure && !isPrivate(e) {
 			return nil, core.Errorf(core.CodeInvalid, "a token is not sent to %s: the connection is not encrypted",
 				o.Address).WithHint("use https://")
 		}
-		c.http.Transport = bearer{token: strings.TrimSpace(o.Token), next: e.transport}
+		c.http.Transport = bearer{token: strings.TrimSpace(o.Token), next: c.http.Transport}
 	}
 	return c, nil
 }
