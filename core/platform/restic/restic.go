@@ -5,6 +5,7 @@ package restic
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -51,6 +52,11 @@ type call struct {
 	stdin  io.Reader
 	feed   Stream // writes the input, instead of stdin
 	stdout io.Writer
+	// printsStatus: stdout gets the progress each second, and no data.
+	printsStatus bool
+	isQuery      bool      // it reads only metadata, and a user may wait for it
+	activity     *activity // of the feed; may be nil
+
 	yields bool // it gets the processor after the services
 	// allowsVanished accepts a snapshot that lacks only files that were deleted before restic could read them.
 	allowsVanished bool
@@ -73,12 +79,12 @@ func (r *Repository) run(ctx context.Context, c call) error {
 		args = append([]string{nice, "-n", "5"}, args...)
 	}
 	said := messages{dir: c.dir, began: time.Now()}
-	attempt, giveUp := context.WithCancel(ctx)
-	defer giveUp()
+	attempt, giveUp := context.WithCancelCause(ctx)
+	defer giveUp(nil)
 	note := func(line []byte) {
 		if refusal := finalRefusal.FindSubmatch(line); refusal != nil {
 			line = []byte(noConfig + ": " + string(refusal[1]) + "; " + noConfigEnd)
-			giveUp()
+			giveUp(nil)
 		}
 		said.add(line)
 		if c.onMessage != nil {
@@ -87,12 +93,19 @@ func (r *Repository) run(ctx context.Context, c call) error {
 	}
 	cmd := exec.CommandContext(attempt, args[0], args[1:]...)
 	cmd.Dir, cmd.Env, cmd.ExtraFiles = c.dir, r.environment(), c.passed
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = c.stdin, c.stdout, &lines{each: note}
+	active := cmp.Or(c.activity, new(activity))
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = c.stdin, active.stdout(&c), active.statusTo(&lines{each: note})
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, exitGrace
-	err = runAsChild(cmd)
+	err = runAsChild(cmd, func(pid int) {
+		if active.awaitStall(attempt, c.stallLimit(), func() (int64, error) { return bytesMoved(pid) }) {
+			giveUp(errStalled)
+		}
+	})
 	switch {
 	case ctx.Err() != nil:
 		return r.explainEnd(context.Cause(ctx), &said)
+	case errors.Is(context.Cause(attempt), errStalled):
+		return r.explainStall(&c, &said)
 	case c.allowsVanished && cmd.ProcessState.ExitCode() == exitIncomplete && said.vanished > 0 && said.unreadable == 0:
 	case err != nil:
 		return r.blameProgram(ctx, r.explain(c.args[0], &said, err))
@@ -146,7 +159,7 @@ func (r *Repository) environment() []string {
 // and with a store that is full or read-only.
 func (r *Repository) read(ctx context.Context, args ...string) ([]byte, error) {
 	var out bytes.Buffer
-	err := r.run(ctx, call{args: append(args, "--no-lock"), stdout: &out})
+	err := r.run(ctx, call{args: append(args, "--no-lock"), stdout: &out, isQuery: true})
 	return out.Bytes(), err
 }
 

@@ -170,6 +170,7 @@ func (r *Repository) Backup(ctx context.Context, s Source) (summary Summary, err
 	}
 	c := call{
 		args: slices.Concat(args, s.Paths), dir: s.Dir, feed: s.Stream, stdout: out, yields: true, allowsVanished: s.Live,
+		printsStatus: true,
 	}
 	if err := r.runLocked(ctx, c, staleAfter); err != nil {
 		return summary, err

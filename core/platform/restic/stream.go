@@ -18,9 +18,10 @@ func (r *Repository) runFed(ctx context.Context, c call) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	feed := c.feed
 	c.feed, c.stdin = nil, in
+	c.activity = new(activity)
 	var group sync.WaitGroup
 	group.Go(func() {
-		if err := feed(ctx, out); err != nil {
+		if err := c.activity.runFeed(ctx, feed, out); err != nil {
 			cancel(err)
 			return
 		}
