@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/hashicorp/hcl/v2"
 
@@ -23,9 +22,6 @@ const (
 	maxError   = 1000     // characters
 	maxDetail  = 16 << 10 // bytes
 )
-
-// fetchTimeout limits the time for which a repository is open.
-const fetchTimeout = 5 * time.Minute
 
 // readSecret returns the current value of a secret as text, without the line end that editors and echo add. An empty
 // name has an empty value.
@@ -54,7 +50,7 @@ func (f *Feature) readSecret(ctx context.Context, name string) (string, error) {
 func (f *follower) withRemote(
 	ctx context.Context, use func(ctx context.Context, remote *git.Remote, head string) error,
 ) error {
-	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s := &f.source.Spec
 	url, err := spec.ParseGitURL(s.URL)

@@ -17,13 +17,16 @@ import (
 	githttp "github.com/go-git/go-git/v5/plumbing/transport/http"
 
 	"github.com/instarhq/instar/core/platform/outbound"
+	"github.com/instarhq/instar/sdk/kit/silence"
 )
 
 const (
 	connectTimeout = 30 * time.Second
-	answerTimeout  = time.Minute
 	maxRedirects   = 5
 )
+
+// dial connects to a server, for HTTP and SSH. Tests replace it.
+var dial = (&net.Dialer{Timeout: connectTimeout}).DialContext
 
 // NewHTTPClient returns a client for a Git server or a forge. It trusts the certificates in ca (PEM) in addition to
 // those of the machine.
@@ -33,11 +36,11 @@ func NewHTTPClient(ca string) *http.Client {
 		roots = x509.NewCertPool()
 	}
 	roots.AppendCertsFromPEM([]byte(ca))
-	return &http.Client{CheckRedirect: checkRedirect, Transport: &http.Transport{
-		Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext,
+	return &http.Client{CheckRedirect: checkRedirect, Transport: silence.Transport{Next: &http.Transport{
+		Proxy: http.ProxyFromEnvironment, DialContext: dial,
 		TLSClientConfig:     &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
-		TLSHandshakeTimeout: connectTimeout, ResponseHeaderTimeout: answerTimeout, IdleConnTimeout: connectTimeout,
-	}}
+		TLSHandshakeTimeout: connectTimeout, IdleConnTimeout: connectTimeout,
+	}}}
 }
 
 // checkRedirect keeps credentials on the declared server. It also refuses a redirect that turns a write into a read.

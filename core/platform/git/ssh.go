@@ -10,11 +10,14 @@ import (
 	"net"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-git/go-git/v5/plumbing/format/pktline"
 	"github.com/go-git/go-git/v5/plumbing/protocol/packp"
 	"golang.org/x/crypto/ssh"
+
+	"github.com/instarhq/instar/sdk/kit/silence"
 )
 
 // maxStderr is how many bytes of a server's error message are kept.
@@ -25,6 +28,43 @@ const maxStderr = 500
 type sshConnection struct {
 	*ssh.Client
 	command string
+
+	socket   net.Conn
+	address  string
+	isSilent atomic.Bool // the socket was closed because the server has not answered
+}
+
+// await calls a function that waits for the server, and disconnects if that takes too long. A deadline on the socket
+// would not do: SSH also reads while the caller is busy with a commit.
+func (c *sshConnection) await(wait func() error) error {
+	timer := time.AfterFunc(silence.Limit, func() {
+		c.isSilent.Store(true)
+		_ = c.socket.Close() // the pending call reports it
+	})
+	defer timer.Stop()
+	return c.explainSilence(wait())
+}
+
+// explainSilence replaces the errors that follow from a disconnect by await.
+func (c *sshConnection) explainSilence(err error) error {
+	if err != nil && c.isSilent.Load() {
+		return &silence.Error{Peer: c.address, Limit: silence.Limit}
+	}
+	return err
+}
+
+// awaitedReader reads the output of a command with await.
+type awaitedReader struct {
+	conn   *sshConnection
+	output io.Reader
+}
+
+func (r awaitedReader) Read(p []byte) (n int, err error) {
+	err = r.conn.await(func() error {
+		n, err = r.output.Read(p)
+		return err
+	})
+	return n, err
 }
 
 // connectSSH returns a connection that ends with ctx.
@@ -34,24 +74,33 @@ func connectSSH(ctx context.Context, a Access) (connection, error) {
 		return nil, err
 	}
 	address := net.JoinHostPort(a.URL.Hostname(), cmp.Or(a.URL.Port(), "22"))
-	tcp, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, "tcp", address)
+	tcp, err := dial(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}
-	disconnect := func() { _ = tcp.Close() } // the pending read reports it
-	context.AfterFunc(ctx, disconnect)
-	defer time.AfterFunc(answerTimeout, disconnect).Stop()
-	conn, channels, requests, err := ssh.NewClientConn(tcp, address, config)
-	if err != nil {
-		return nil, fmt.Errorf("%w; check host_keys, and that the key in credentials may read the repository", err)
+	context.AfterFunc(ctx, func() { _ = tcp.Close() }) // the pending read reports it
+
+	c := &sshConnection{command: uploadPackCommand(a.URL.Path), socket: tcp, address: address}
+	if err := c.await(func() error { return c.logIn(config) }); err != nil {
+		return nil, err
 	}
-	path := a.URL.Path
+	return c, nil
+}
+
+func (c *sshConnection) logIn(config *ssh.ClientConfig) error {
+	conn, channels, requests, err := ssh.NewClientConn(c.socket, c.address, config)
+	if err != nil {
+		return fmt.Errorf("%w; check host_keys, and that the key in credentials may read the repository", err)
+	}
+	c.Client = ssh.NewClient(conn, channels, requests)
+	return nil
+}
+
+func uploadPackCommand(path string) string {
 	if strings.HasPrefix(path, "/~") { // a home directory
 		path = path[1:]
 	}
-	return &sshConnection{
-		ssh.NewClient(conn, channels, requests), "git-upload-pack '" + strings.ReplaceAll(path, "'", `'\''`) + "'",
-	}, nil
+	return "git-upload-pack '" + strings.ReplaceAll(path, "'", `'\''`) + "'"
 }
 
 var pemParts = regexp.MustCompile(`(-----BEGIN [A-Z ]*PRIVATE KEY-----)([A-Za-z0-9+/=\s]+)(-----END [A-Z ]+-----)`)
@@ -108,24 +157,32 @@ type uploadPack struct {
 
 // start runs the command and reads the references.
 func (c *sshConnection) start() (*uploadPack, error) {
-	session, err := c.NewSession()
+	var session *ssh.Session
+	err := c.await(func() (err error) {
+		session, err = c.NewSession()
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
 	stdin, inErr := session.StdinPipe()
 	stdout, outErr := session.StdoutPipe()
 	stderr, errErr := session.StderrPipe()
-	if err := errors.Join(inErr, outErr, errErr, session.Start(c.command)); err != nil {
-		return nil, errors.Join(err, session.Close())
+	err = c.await(func() error { return errors.Join(inErr, outErr, errErr, session.Start(c.command)) })
+	if err != nil {
+		_ = session.Close() // it may have ended already
+		return nil, err
 	}
-	run := &uploadPack{Reader: bufio.NewReader(stdout), Closer: session, stdin: stdin, refs: packp.NewAdvRefs()}
+
+	output := bufio.NewReader(awaitedReader{c, stdout})
+	run := &uploadPack{Reader: output, Closer: session, stdin: stdin, refs: packp.NewAdvRefs()}
 	if err := run.refs.Decode(limitedBody(run, maxRefsBytes)); err != nil {
 		_ = session.Close() // it may have ended already
-		if message, _ := io.ReadAll(io.LimitReader(stderr, maxStderr)); len(message) > 0 &&
+		if message, _ := io.ReadAll(io.LimitReader(awaitedReader{c, stderr}, maxStderr)); len(message) > 0 &&
 			errors.Is(err, packp.ErrEmptyInput) {
 			return nil, fmt.Errorf("the server answers: %s", strings.TrimSpace(string(message)))
 		}
-		return nil, err
+		return nil, c.explainSilence(err)
 	}
 	return run, nil
 }
