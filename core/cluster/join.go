@@ -119,7 +119,8 @@ func sendJoin(ctx context.Context, t *token.Join, request *joinRequest) (admissi
 }
 
 func sendJoinTo(ctx context.Context, address string, digest core.Digest, request *joinRequest) (admission, error) {
-	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, joinTimeout,
+		core.Errorf(core.CodeUnavailable, "no answer within %s", joinTimeout))
 	defer cancel()
 	dialer := &tls.Dialer{Config: credentials.Pinned(digest, nil, mesh.Join)}
 	client := &http.Client{Transport: &http.Transport{
@@ -128,6 +129,8 @@ func sendJoinTo(ctx context.Context, address string, digest core.Digest, request
 			return dialer.DialContext(ctx, network, address)
 		},
 	}}
+	defer client.CloseIdleConnections() // ends a handshake that hangs, which outlives its request
+
 	var admitted admission
 	err := call(ctx, client, http.MethodPost, "http://member"+joinPath, request, &admitted)
 	return admitted, err

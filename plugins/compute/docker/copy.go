@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"time"
 
 	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
@@ -85,20 +84,13 @@ func (t *target) copyFromRegistry(ctx context.Context, ref reference.Named, d st
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	watchdog := time.AfterFunc(stalled, func() { cancel(errors.New("the registry has stopped sending")) })
-	defer watchdog.Stop()
 	err = t.copies.Download(ctx, digest.Digest(d), func(blob digest.Digest, isManifest bool) (io.ReadCloser, error) {
 		fetch := repository.Blobs().FetchReference
 		if isManifest {
 			fetch = repository.FetchReference
 		}
 		_, body, err := fetch(ctx, blob.String())
-		return struct {
-			io.Reader
-			io.Closer
-		}{&watchdogReader{body, watchdog}, body}, err
+		return body, err
 	}, platform)
 
 	name := source{ref: ref}.pinned(d)

@@ -19,9 +19,6 @@ import (
 // stalled is how long a pull may continue without a message from the engine.
 const stalled = 2 * time.Minute
 
-// errStalled cancels a pull without messages.
-var errStalled = errors.New("the engine reports no progress of the pull")
-
 // pull makes the engine pull an image. name is ref, or ref with a digest.
 func (t *target) pull(ctx context.Context, ref reference.Named, name string, progress func(sdk.FetchProgress)) error {
 	auth, err := t.authFor(ctx, ref)
@@ -35,11 +32,14 @@ func (t *target) pull(ctx context.Context, ref reference.Named, name string, pro
 	what := "pull " + name
 	pulling, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	watchdog := time.AfterFunc(stalled, func() { cancel(errStalled) })
+	watchdog := time.AfterFunc(stalled, func() {
+		cancel(sdk.Unavailable(retryAfter, "%s: no progress for %s: the registry %s or the engine at %s does not answer",
+			what, stalled, reference.Domain(ref), t.engine.currentEndpoint().url))
+	})
 	defer watchdog.Stop()
 	response, err := api.ImagePull(pulling, name, client.ImagePullOptions{RegistryAuth: auth})
 	if err != nil {
-		return t.explainRegistry(ref, t.engine.explain(ctx, what, err))
+		return t.explainRegistry(ref, t.engine.explain(pulling, what, err))
 	}
 	defer func() { _ = response.Close() }() // read to its end, or given up
 	var layers layers
@@ -53,16 +53,13 @@ func (t *target) pull(ctx context.Context, ref reference.Named, name string, pro
 			if errors.As(err, &failure) {
 				return t.explainRegistry(ref, sdk.Unavailable(retryAfter, "%s: %s", what, failure.Message))
 			}
-			return t.engine.explain(ctx, what, err)
+			return t.engine.explain(pulling, what, err)
 		}
 		if layers.add(message) && progress != nil {
 			progress(layers.sum())
 		}
 	}
-	if pulling.Err() != nil && ctx.Err() == nil {
-		return sdk.Unavailable(retryAfter, "%s: %w", what, context.Cause(pulling))
-	}
-	return ctx.Err()
+	return context.Cause(pulling)
 }
 
 // authFor returns the credential for an image's registry in the engine's format, or "" for anonymous access.

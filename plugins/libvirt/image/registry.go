@@ -99,7 +99,7 @@ func (s Store) Versions(ctx context.Context, source string) (tags []string, err 
 
 func (s Store) openRepository(reference string) (*registry.Repository, error) {
 	o := registry.Options{
-		Transport: webClient.Transport, LoginHint: setting.InTarget("registry_config", "/PATH/OF/config.json"),
+		Transport: webTransport, LoginHint: setting.InTarget("registry_config", "/PATH/OF/config.json"),
 	}
 	if s.Credentials != "" {
 		store, err := credentials.NewStore(s.Credentials, credentials.StoreOptions{})
@@ -120,8 +120,6 @@ func (s Store) openRepository(reference string) (*registry.Repository, error) {
 func fetchManifest(
 	ctx context.Context, repo *registry.Repository, reference string,
 ) (m manifest, checksum string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, stallTimeout)
-	defer cancel()
 	found, data, err := oras.FetchBytes(ctx, repo, reference, oras.DefaultFetchBytesOptions)
 	if err == nil {
 		err = json.Unmarshal(data, &m)
@@ -130,14 +128,12 @@ func fetchManifest(
 }
 
 func readLayer(ctx context.Context, d *draft, repo *registry.Repository, layer oci.Descriptor) error {
-	request, cancel := context.WithCancel(ctx)
-	defer cancel()
-	body, err := repo.Fetch(request, layer)
+	body, err := repo.Fetch(ctx, layer)
 	if err != nil {
 		return registryError(repo, "a layer of "+repo.Reference.String(), err)
 	}
 	defer func() { _ = body.Close() }() // read only
-	verified := content.NewVerifyReader(download{body, cancel}, layer)
+	verified := content.NewVerifyReader(download{body}, layer)
 	if part := partOf(layer.Annotations[oci.AnnotationTitle]); part == partKernel || part == partInitramfs {
 		err = d.addPart(ctx, part, verified)
 	} else {

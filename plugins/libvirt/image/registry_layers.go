@@ -99,13 +99,7 @@ func (d *draft) pull(ctx context.Context, repo *registry.Repository, image diges
 // response is the content of a blob in a registry.
 type response struct {
 	io.Reader
-	body   io.Closer
-	cancel func()
-}
-
-func (r *response) Close() error {
-	defer r.cancel()
-	return r.body.Close()
+	io.Closer
 }
 
 func openBlob(ctx context.Context, repo *registry.Repository, blob digest.Digest, isManifest bool) (*response, error) {
@@ -114,11 +108,9 @@ func openBlob(ctx context.Context, repo *registry.Repository, blob digest.Digest
 		fetch = repo.FetchReference
 	}
 
-	ctx, cancel := context.WithCancel(ctx)
 	_, body, err := fetch(ctx, blob.String())
 	if err != nil {
-		cancel()
 		return nil, registryError(repo, "a part of "+repo.Reference.String(), err)
 	}
-	return &response{download{body, cancel}, body, cancel}, nil
+	return &response{download{body}, body}, nil
 }

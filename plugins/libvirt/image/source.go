@@ -10,24 +10,20 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/opencontainers/go-digest"
 
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/nodefile"
+	"github.com/instarhq/instar/sdk/kit/silence"
 )
 
-// stallTimeout is how long a server may send nothing.
-const stallTimeout = time.Minute
-
-var webClient = &http.Client{Transport: &http.Transport{
-	Proxy:                 http.ProxyFromEnvironment,
-	TLSHandshakeTimeout:   stallTimeout,
-	ResponseHeaderTimeout: stallTimeout,
-	IdleConnTimeout:       stallTimeout,
-	DisableCompression:    true, // the checksum is that of the file as it is published
-}}
+var webTransport = &http.Transport{
+	Proxy:               http.ProxyFromEnvironment,
+	TLSHandshakeTimeout: silence.Limit,
+	IdleConnTimeout:     silence.Limit,
+	DisableCompression:  true, // the checksum is that of the file as it is published
+}
 
 func isURL(source string) bool {
 	lower := strings.ToLower(source)
@@ -121,14 +117,12 @@ func readStream(ctx context.Context, d *draft, r io.Reader) (checksum string, er
 }
 
 func readURL(ctx context.Context, source string, read func(io.Reader) (string, error)) (string, error) {
-	request, cancel := context.WithCancel(ctx)
-	defer cancel()
-	req, err := http.NewRequestWithContext(request, http.MethodGet, source, http.NoBody)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, source, http.NoBody)
 	if err != nil || req.URL.Host == "" {
 		return "", invalid("the source is not a valid URL")
 	}
 	name := req.URL.Host + req.URL.Path // user and query may be credentials
-	resp, err := webClient.Do(req)
+	resp, err := (&http.Client{Transport: silence.Transport{Next: webTransport}}).Do(req)
 	if err != nil {
 		return "", sdk.Unavailable(0, "download %s: %w", name, errors.Unwrap(err))
 	}
@@ -136,7 +130,7 @@ func readURL(ctx context.Context, source string, read func(io.Reader) (string, e
 	if resp.StatusCode != http.StatusOK {
 		return "", statusError(name, resp.StatusCode)
 	}
-	return read(download{resp.Body, cancel})
+	return read(download{resp.Body})
 }
 
 func statusError(name string, status int) error {
@@ -150,13 +144,9 @@ func statusError(name string, status int) error {
 }
 
 // download is the body of a response. It fails as Unavailable if the connection breaks or stalls.
-type download struct {
-	body   io.Reader
-	cancel func()
-}
+type download struct{ body io.Reader }
 
 func (d download) Read(p []byte) (int, error) {
-	defer time.AfterFunc(stallTimeout, d.cancel).Stop()
 	n, err := d.body.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
 		err = sdk.Unavailable(0, "the download was interrupted: %w", err)

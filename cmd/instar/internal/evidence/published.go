@@ -2,13 +2,11 @@ package evidence
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -17,6 +15,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/audit"
 	compliance "github.com/instarhq/instar/core/audit/report"
+	"github.com/instarhq/instar/sdk/kit/silence"
 )
 
 // publishedAt reads published tree heads and records of a log from files, folders and URLs. skipped are files without
@@ -86,14 +85,11 @@ func folderPublished(all *audit.Published, folder string, trust audit.Trust) (fo
 }
 
 func fetchPublished(ctx context.Context, all *audit.Published, address string, trust audit.Trust) error {
-	const limit = 2 * time.Minute
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no answer within %s", limit))
-	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
 		return err
 	}
-	answer, err := http.DefaultClient.Do(request)
+	answer, err := (&http.Client{Transport: silence.Transport{}}).Do(request)
 	if err != nil {
 		return err
 	}

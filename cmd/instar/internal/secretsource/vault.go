@@ -16,14 +16,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/silence"
 	"github.com/instarhq/instar/sdk/textfile"
 )
-
-// vaultLimit bounds one request.
-const vaultLimit = 30 * time.Second
 
 // vault reads a field from the key-value engine of HashiCorp Vault or OpenBao, with the same settings as their command
 // line clients. It makes the HTTP requests itself: their client library has two dozen dependencies.
@@ -77,8 +74,13 @@ func (e *vaultError) Error() string {
 
 // readSecret returns the fields of a secret, for both versions of the engine.
 func (c *vaultClient) readSecret(ctx context.Context, path string) (vaultFields, error) {
+	candidates, err := c.findAPIPaths(ctx, path)
+	if err != nil {
+		return nil, err
+	}
+
 	var first error
-	for _, candidate := range c.findAPIPaths(ctx, path) {
+	for _, candidate := range candidates {
 		var fields, inner vaultFields
 		err := c.get(ctx, candidate, &fields)
 		if err == nil {
@@ -95,7 +97,7 @@ func (c *vaultClient) readSecret(ctx context.Context, path string) (vaultFields,
 // findAPIPaths returns the paths of the API that may have a secret. Users write the path as for `vault kv get`, without
 // the "data" that version 2 of the engine needs after its mount point. Only the server knows where the mount point
 // ends.
-func (c *vaultClient) findAPIPaths(ctx context.Context, path string) []string {
+func (c *vaultClient) findAPIPaths(ctx context.Context, path string) ([]string, error) {
 	var mount struct {
 		Path    string `json:"path"`
 		Options struct {
@@ -105,18 +107,22 @@ func (c *vaultClient) findAPIPaths(ctx context.Context, path string) []string {
 	err := c.get(ctx, "sys/internal/ui/mounts/"+path, &mount)
 	namespace, rest, found := strings.Cut("/"+path, "/"+mount.Path)
 	switch {
+	case isSilent(err):
+		return nil, err
 	case err != nil || mount.Path == "" || !found: // a proxy may not forward that request
 		first, rest, _ := strings.Cut(path, "/")
-		return []string{path, first + "/data/" + rest}
+		return []string{path, first + "/data/" + rest}, nil
 	case mount.Options.Version != "2":
-		return []string{path}
+		return []string{path}, nil
 	}
 	versioned := strings.TrimPrefix(namespace+"/"+mount.Path, "/") + "data/" + rest
 	if strings.HasPrefix(rest, "data/") {
-		return []string{path, versioned}
+		return []string{path, versioned}, nil
 	}
-	return []string{versioned}
+	return []string{versioned}, nil
 }
+
+func isSilent(err error) bool { return errors.As(err, new(*silence.Error)) }
 
 // get decodes the data of an answer into out.
 func (c *vaultClient) get(ctx context.Context, path string, out any) error {
@@ -143,7 +149,11 @@ func (c *vaultClient) get(ctx context.Context, path string, out any) error {
 	var answer struct {
 		Data json.RawMessage `json:"data"`
 	}
-	if decoder.Decode(&answer) != nil || json.Unmarshal(answer.Data, out) != nil {
+	err = decoder.Decode(&answer)
+	if isSilent(err) {
+		return fmt.Errorf("vault: %w", err)
+	}
+	if err != nil || json.Unmarshal(answer.Data, out) != nil {
 		return errors.New("vault: invalid answer") // without the cause, which may contain the value
 	}
 	return nil
@@ -168,7 +178,8 @@ func newVaultClient() (*vaultClient, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &vaultClient{http: &http.Client{Transport: transport, Timeout: vaultLimit}, address: address, token: token}, nil
+	client := &http.Client{Transport: silence.Transport{Next: transport, Limit: silence.ShortLimit}}
+	return &vaultClient{http: client, address: address, token: token}, nil
 }
 
 func vaultToken() (string, error) {

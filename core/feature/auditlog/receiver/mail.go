@@ -129,7 +129,7 @@ func (m *mailer) connect(ctx context.Context) (*smtp.Client, error) {
 			port = "465"
 		}
 	}
-	conn, err := (&net.Dialer{Timeout: idleTimeout}).DialContext(ctx, "tcp", net.JoinHostPort(host, port))
+	conn, err := dial(ctx, "tcp", net.JoinHostPort(host, port))
 	if err != nil {
 		return nil, err
 	}

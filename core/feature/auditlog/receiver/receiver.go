@@ -12,6 +12,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/bucket"
+	"github.com/instarhq/instar/sdk/kit/silence"
 )
 
 // Delivery is one message to a receiver. It has consecutive records, a tree head or notices.
@@ -30,7 +31,10 @@ type Receiver interface {
 }
 
 // idleTimeout is the time after which a receiver that neither reads nor sends data is given up.
-const idleTimeout = 30 * time.Second
+const idleTimeout = silence.ShortLimit
+
+// dial connects to a receiver. Tests replace it.
+var dial = (&net.Dialer{Timeout: idleTimeout}).DialContext
 
 // Open returns the receiver of a stream. It connects when something is sent.
 func Open(s core.Stream, c Credentials) (Receiver, error) {

@@ -14,9 +14,9 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/silence"
 )
 
 const (
@@ -78,13 +78,13 @@ func (s *syslog) send(ctx context.Context, d *Delivery) error {
 		return err
 	}
 	config.ClientSessionCache = s.sessions
-	plain, err := (&net.Dialer{Timeout: idleTimeout}).DialContext(ctx, "tcp", s.address)
+	plain, err := dial(ctx, "tcp", s.address)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = plain.Close() }() // the result is known
 	defer context.AfterFunc(ctx, func() { _ = plain.Close() })()
-	conn := tls.Client(&timedConn{plain}, config)
+	conn := tls.Client(silence.Conn(plain, idleTimeout), config)
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return err
 	}
@@ -157,21 +157,4 @@ func quoteValue(text string) string {
 		text = strings.ToValidUTF8(text[:maxValue], "")
 	}
 	return `"` + escapes.Replace(text) + `"`
-}
-
-// timedConn sets a new deadline for each read and write.
-type timedConn struct{ net.Conn }
-
-func (p *timedConn) Read(b []byte) (int, error) {
-	if err := p.SetReadDeadline(time.Now().Add(idleTimeout)); err != nil {
-		return 0, err
-	}
-	return p.Conn.Read(b)
-}
-
-func (p *timedConn) Write(b []byte) (int, error) {
-	if err := p.SetWriteDeadline(time.Now().Add(idleTimeout)); err != nil {
-		return 0, err
-	}
-	return p.Conn.Write(b)
 }

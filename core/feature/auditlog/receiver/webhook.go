@@ -17,6 +17,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/outbound"
+	"github.com/instarhq/instar/sdk/kit/silence"
 )
 
 // webhook posts each delivery: records as a JSON array, a tree head as it is. An answer with status 2xx confirms it.
@@ -42,6 +43,8 @@ func (w *webhook) Send(ctx context.Context, d *Delivery) error {
 	} else if d.TreeHead == "" {
 		body, kind = encode(d.Records), "application/json"
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))
 	if err != nil {
 		// the error would repeat the address
@@ -58,20 +61,21 @@ func (w *webhook) Send(ctx context.Context, d *Delivery) error {
 	}
 	// With a new connection for each delivery, renewed certificates are used immediately.
 	client := http.Client{
-		Timeout: 2 * idleTimeout,
 		// a redirect would send the token to another server
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		Transport: &http.Transport{
+		Transport: silence.Transport{Limit: idleTimeout, Next: &http.Transport{
 			Proxy: http.ProxyFromEnvironment, TLSClientConfig: config, DisableKeepAlives: true, ForceAttemptHTTP2: true,
-			DialContext: (&net.Dialer{Timeout: idleTimeout}).DialContext, TLSHandshakeTimeout: idleTimeout,
-			ResponseHeaderTimeout: idleTimeout,
-		},
+			DialContext: dial, TLSHandshakeTimeout: idleTimeout,
+		}},
 	}
 	answer, err := client.Do(request)
 	if err != nil {
 		return unreachable(w.url, err)
 	}
 	defer func() { _ = answer.Body.Close() }() // the status is enough
+
+	// The body only explains a refusal, so a receiver must not hold the stream with it.
+	defer time.AfterFunc(idleTimeout, cancel).Stop()
 	said, _ := io.ReadAll(io.LimitReader(answer.Body, 64<<10))
 	return w.checkStatus(answer, said)
 }

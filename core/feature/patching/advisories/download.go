@@ -13,11 +13,10 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/outbound"
+	"github.com/instarhq/instar/sdk/kit/silence"
 )
 
 const (
-	// stall is the maximum time without data from a server.
-	stall = time.Minute
 	// mostBytes is the maximum size of a file with advisories. The largest databases have some 100 MB.
 	mostBytes    = 4 << 30
 	mostRedirect = 10
@@ -25,11 +24,10 @@ const (
 
 func newClient() *http.Client {
 	return &http.Client{
-		Transport: &http.Transport{
+		Transport: silence.Transport{Next: &http.Transport{
 			Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
-			TLSHandshakeTimeout:   10 * time.Second,
-			ResponseHeaderTimeout: stall, IdleConnTimeout: 5 * time.Second, ForceAttemptHTTP2: true,
-		},
+			TLSHandshakeTimeout: 10 * time.Second, IdleConnTimeout: 5 * time.Second, ForceAttemptHTTP2: true,
+		}},
 		CheckRedirect: func(next *http.Request, before []*http.Request) error {
 			if len(before) >= mostRedirect {
 				return fmt.Errorf("stopped after %d redirects", mostRedirect)
@@ -65,8 +63,6 @@ type got struct {
 
 // download reads a URL into a document, unless the document still has the version of validator.
 func (l *Library) download(ctx context.Context, location, validator string) (got, error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, location, nil)
 	if err != nil {
 		return got{}, core.Errorf(core.CodeInvalid, "%w", err)
@@ -94,9 +90,7 @@ func (l *Library) download(ctx context.Context, location, validator string) (got
 	case answer.ContentLength > mostBytes:
 		return got{}, tooLarge(location)
 	}
-	timer := time.AfterFunc(stall, func() { cancel(fmt.Errorf("not a byte came in %s", stall)) })
-	defer timer.Stop()
-	body := &counted{r: io.LimitReader(answer.Body, mostBytes+1), timer: timer}
+	body := &remoteReader{r: io.LimitReader(answer.Body, mostBytes+1)}
 	digest, size, err := l.Documents.AddDocument(ctx, body)
 	switch {
 	case err != nil && body.err != nil:
@@ -129,17 +123,15 @@ func unreachable(ctx context.Context, location string, err error) error {
 	return core.Errorf(core.CodeUnavailable, "%s cannot be read: %w%s", location, err, advice)
 }
 
-// counted resets a timer when data arrives, and stores a network error.
-type counted struct {
-	r     io.Reader
-	timer *time.Timer
-	err   error
+// remoteReader stores an error of the network, to tell it from one of the disk.
+type remoteReader struct {
+	r   io.Reader
+	err error
 }
 
 // Read implements io.Reader.
-func (c *counted) Read(p []byte) (int, error) {
+func (c *remoteReader) Read(p []byte) (int, error) {
 	n, err := c.r.Read(p)
-	c.timer.Reset(stall)
 	if err != nil && !errors.Is(err, io.EOF) {
 		c.err = err
 	}

@@ -13,16 +13,13 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/silence"
 )
 
 // maxBinaryBytes bounds what is downloaded or copied.
 const maxBinaryBytes = 2 << 30
-
-// answerWithin is how long a server may take until it begins to answer.
-const answerWithin = 30 * time.Second
 
 var hexDigest = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
@@ -84,8 +81,7 @@ func openFile(path string) (source, error) {
 
 // download opens a URL. Without a digest, it does not follow redirects from https to http.
 func download(ctx context.Context, u *url.URL, want core.Digest) (source, error) {
-	transport := http.DefaultTransport.(*http.Transport).Clone()
-	transport.ResponseHeaderTimeout = answerWithin
+	transport := silence.Transport{Limit: silence.ShortLimit}
 	client := &http.Client{Transport: transport, CheckRedirect: func(req *http.Request, via []*http.Request) error {
 		if len(via) >= 10 {
 			return errors.New("too many redirects")

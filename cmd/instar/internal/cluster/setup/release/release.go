@@ -14,10 +14,10 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
-	"time"
 
 	"github.com/ProtonMail/go-crypto/openpgp"
 
+	"github.com/instarhq/instar/sdk/kit/silence"
 	"github.com/instarhq/instar/sdk/textfile"
 )
 
@@ -25,8 +25,6 @@ const (
 	checksumsFile = "checksums.txt"
 	maxText       = 1 << 20
 	maxPackage    = 1 << 30
-	// maxSilence ends a download that stalls. One that is only slow goes on.
-	maxSilence = time.Minute
 )
 
 var errMissing = errors.New("not found")
@@ -99,17 +97,12 @@ func (r *Release) Fetch(ctx context.Context, processor, format string, to io.Wri
 
 // download cuts a file at a limit, so that its check fails.
 func (r *Release) download(ctx context.Context, name string, to io.Writer, limit int64) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	silence := time.AfterFunc(maxSilence, func() { cancel(errors.New("the server has sent nothing for a minute")) })
-	defer silence.Stop()
-
 	file := r.folder.JoinPath(name)
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, file.String(), http.NoBody)
 	if err != nil {
 		return err
 	}
-	response, err := http.DefaultClient.Do(request)
+	response, err := (&http.Client{Transport: silence.Transport{}}).Do(request)
 	if err != nil {
 		return fmt.Errorf("download the release: %w", err)
 	}
@@ -117,7 +110,7 @@ func (r *Release) download(ctx context.Context, name string, to io.Writer, limit
 
 	switch response.StatusCode {
 	case http.StatusOK:
-		_, err = io.Copy(io.MultiWriter(to, postponer{silence}), io.LimitReader(response.Body, limit))
+		_, err = io.Copy(to, io.LimitReader(response.Body, limit))
 	case http.StatusNotFound:
 		err = errMissing
 	default:
@@ -127,12 +120,4 @@ func (r *Release) download(ctx context.Context, name string, to io.Writer, limit
 		return fmt.Errorf("download %s: %w", file.Redacted(), err)
 	}
 	return nil
-}
-
-// postponer restarts the timer of maxSilence with each write.
-type postponer struct{ timer *time.Timer }
-
-func (p postponer) Write(data []byte) (int, error) {
-	p.timer.Reset(maxSilence)
-	return len(data), nil
 }
