@@ -67,7 +67,7 @@ func sendSlowly(output string, pause time.Duration) func(ssh.NewChannel) {
 		}
 		_ = (<-requests).Reply(true, nil)
 		for i := range len(output) {
-			time.Sleep(pause)
+			<-time.After(pause)
 			_, _ = io.WriteString(channel, output[i:i+1])
 		}
 	}
@@ -116,7 +116,7 @@ func TestSlowSSHIsNotCut(t *testing.T) {
 		defer remote.Close()
 
 		// The connection also outlasts a caller that is busy.
-		time.Sleep(2 * silence.Limit)
+		<-time.After(2 * silence.Limit)
 		_, err = remote.conn.AdvertisedReferencesContext(t.Context())
 		must(t, err)
 	})

@@ -75,7 +75,7 @@ type slowReader struct {
 
 func (r *slowReader) Read(p []byte) (int, error) {
 	if r.left == 0 {
-		time.Sleep(almostLimit / 2)
+		<-time.After(almostLimit / 2)
 		r.left = 64 << 10
 	}
 	n, err := r.Conn.Read(p[:min(len(p), r.left)])
@@ -104,7 +104,7 @@ func TestBusyCallerIsNotCut(t *testing.T) {
 		defer func() { _ = response.Body.Close() }()
 
 		for range 2 {
-			time.Sleep(2 * silence.Limit)
+			<-time.After(2 * silence.Limit)
 			if _, err := response.Body.Read(make([]byte, 1)); err != nil && !errors.Is(err, io.EOF) {
 				t.Error(err)
 			}

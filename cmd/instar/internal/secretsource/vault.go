@@ -111,7 +111,7 @@ func (c *vaultClient) findAPIPaths(ctx context.Context, path string) ([]string, 
 		return nil, err
 	case err != nil || mount.Path == "" || !found: // a proxy may not forward that request
 		first, rest, _ := strings.Cut(path, "/")
-		return []string{path, first + "/data/" + rest}, nil
+		return []string{path, first + "/data/" + rest}, nil //nolint:nilerr // the usual paths may still work
 	case mount.Options.Version != "2":
 		return []string{path}, nil
 	}

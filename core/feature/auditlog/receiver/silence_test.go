@@ -71,7 +71,7 @@ func TestSilentReceiverIsGivenUp(t *testing.T) {
 			if took, err := sendTo(ctx, t, c.address, c.peer); err == nil || took != time.Second {
 				t.Errorf("%s, cancelled: %v after %s", name, err, took)
 			}
-			time.Sleep(idleTimeout) // a handshake of HTTP outlives its request
+			<-time.After(idleTimeout) // a handshake of HTTP outlives its request
 		})
 	}
 }

@@ -42,7 +42,7 @@ func Slow(contentType, body string, pause time.Duration) Peer {
 			return
 		}
 		for i := range len(body) {
-			time.Sleep(pause)
+			<-time.After(pause)
 			if _, err := io.WriteString(conn, body[i:i+1]); err != nil {
 				return
 			}
