@@ -16,6 +16,7 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/silence"
 )
 
 // DNS is a way to publish the answers to challenges of the type dns-01.
@@ -71,8 +72,9 @@ type challengeRecord struct {
 }
 
 func (c *controller) newDNSSolver(block *DNS, zone string) *dnsSolver {
+	client := &http.Client{Transport: silence.Transport{}}
 	return &dnsSolver{
-		authority: &c.Authority, home: challengeRecord{DNS: block, zone: zone, http: http.DefaultClient, log: c.log},
+		authority: &c.Authority, home: challengeRecord{DNS: block, zone: zone, http: client, log: c.log},
 		resolvers: systemResolvers(), records: map[string]challengeRecord{},
 	}
 }
@@ -135,7 +137,7 @@ func (s *dnsSolver) CleanUp(ctx context.Context, challenge acme.Challenge) error
 }
 
 func (r *challengeRecord) change(ctx context.Context, add bool) error {
-	ctx, cancel := context.WithTimeout(ctx, dnsTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, dnsTimeout, fmt.Errorf("it has not ended within %s", dnsTimeout))
 	defer cancel()
 	switch {
 	case r.Method == methodCloudflare:
@@ -158,5 +160,5 @@ func (r *challengeRecord) runCommand(ctx context.Context, args ...string) error 
 		return nil
 	}
 	r.log.Warn("the command for DNS has failed", "error", err, "output", string(output[max(0, len(output)-4096):]))
-	return fmt.Errorf("%s: %w; its output is in the leader's log", r.Command[0], cmp.Or(ctx.Err(), err))
+	return fmt.Errorf("%s: %w; its output is in the leader's log", r.Command[0], cmp.Or(context.Cause(ctx), err))
 }
