@@ -184,7 +184,7 @@ func guide(t *testing.T, title, language string) (blocks []string) {
 	t.Helper()
 	var page []byte
 	for _, name := range []string{
-		"data/postgres.md", "data/postgres-recovery.md", "reference/postgres.md", "data/postgres-takeover.md",
+		"data/postgres.md", "data/postgres-recovery.md", "reference/postgres.md", "reference/development-builds.md",
 	} {
 		text, err := os.ReadFile(filepath.Join(harness.Built.Repository, "docs", name))
 		harness.FailOn(t, err)

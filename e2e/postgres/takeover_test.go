@@ -37,8 +37,9 @@ func TestTakeoverAfterASwitch(t *testing.T) {
 	s.wantWords(s.shell("instar plan . || true"), "to the OLDER ensemble pg")
 
 	s.shell(guide(t, "Deleting a database", "sh")[0])
-	s.must(s.Write("db.hcl", guide(t, "The steps", "hcl")[0]))
-	s.wantWords(s.shell(guide(t, "The steps", "sh")[0]), "archive pg-friday_1 restores to its end")
+	s.must(s.Write("db.hcl", guide(t, "PostgreSQL from the example", "hcl")[0]))
+	steps := guide(t, "PostgreSQL from the example", "sh")[0]
+	s.wantWords(s.shell(steps), "archive pg-friday_1 restores to its end")
 	s.wantNoLoss("the takeover")
 
 	s.must(s.Write("shop.hcl", guide(t, "A second database", "hcl")[0]))
