@@ -86,6 +86,7 @@ var errLinked = errors.New("a source is a link")
 // list returns what some sources of a Dockerfile select, and the ignore file leaves in. It does not look into .git.
 func (f *folder) list(ctx context.Context, sources []string) (entries []entry, _ error) {
 	patterns := splitSources(sources)
+	var ignoredDirs []entry
 	err := filepath.WalkDir(f.root, func(file string, found fs.DirEntry, err error) error {
 		if err := errors.Join(err, ctx.Err()); err != nil {
 			return err
@@ -102,7 +103,7 @@ func (f *folder) list(ctx context.Context, sources []string) (entries []entry, _
 			return err
 		case !isSelected && !isNamed, isIgnored && !f.mayKeepBelow(name):
 			return skip(found)
-		case isIgnored:
+		case isIgnored && !found.IsDir():
 			return nil
 		case isNamed && found.Type() == fs.ModeSymlink:
 			return errLinked
@@ -114,7 +115,13 @@ func (f *folder) list(ctx context.Context, sources []string) (entries []entry, _
 		if err != nil {
 			return err
 		}
-		entries = append(entries, entry{name: filepath.ToSlash(name), path: file, mode: info.Mode()})
+		e := entry{name: filepath.ToSlash(name), path: file, mode: info.Mode()}
+		if isIgnored {
+			ignoredDirs = append(ignoredDirs, e)
+			return nil
+		}
+
+		entries = append(entries, e)
 		if name == ".git" {
 			return skip(found)
 		}
@@ -123,7 +130,16 @@ func (f *folder) list(ctx context.Context, sources []string) (entries []entry, _
 	if errors.Is(err, errLinked) {
 		return f.list(ctx, everything)
 	}
-	return entries, err
+	return append(entries, unusualParents(ignoredDirs, entries)...), err
+}
+
+// unusualParents returns the ignored directories that reach the image with their permissions, because something below
+// them is kept. It leaves out those with the usual permissions, so that the inputs of earlier revisions stay valid.
+func unusualParents(ignored, kept []entry) []entry {
+	return slices.DeleteFunc(ignored, func(dir entry) bool {
+		isBelow := func(e entry) bool { return strings.HasPrefix(e.name, dir.name+"/") }
+		return dir.mode&^(groupWrite|fs.ModeSetgid) == fs.ModeDir|0o755 || !slices.ContainsFunc(kept, isBelow)
+	})
 }
 
 func skip(found fs.DirEntry) error {
@@ -183,6 +199,9 @@ func (e entry) write(sum io.Writer) error {
 
 	switch {
 	case e.mode.IsRegular():
+		if capabilities := readCapabilities(e.path); capabilities != nil {
+			fmt.Fprintf(sum, "capabilities %x\n", capabilities)
+		}
 		return addFile(sum, e.path)
 	case e.mode&fs.ModeSymlink != 0:
 		target, err := os.Readlink(e.path)

@@ -42,6 +42,7 @@ func TestInputsChangeWithTheFilesThatTheBuildReads(t *testing.T) {
 	}{
 		{all, Base{}, "touch -d 2001-01-01 src/app; chmod g+w src/app; chmod g+s src", editApp},
 		{all, Base{}, "echo >logs/today", "echo >logs/keep"},
+		{all, Base{}, "chmod 700 logs", "echo >logs/keep"},
 		{all, Base{}, "", "mv src/app src/main"},
 		{all, Base{}, "", "chmod +x src/app"},
 		{all, Base{}, "", "ln -sfn logs link"},
@@ -146,5 +147,14 @@ func TestBuildKnowsItsBases(t *testing.T) {
 		if got := (&Job{Build: core.Build{Inline: text}}).Uses("base"); got != want {
 			t.Errorf("%q uses base: %t", text, got)
 		}
+	}
+}
+
+func TestPermissionsOfAnIgnoredParentAreAnInput(t *testing.T) {
+	after := func(script string) core.Digest {
+		return inputsOf(t, checkout(t, "COPY . /", "echo >logs/keep; "+script), Base{})
+	}
+	if usual := after(""); after("chmod g+ws logs") != usual || after("chmod 700 logs") == usual {
+		t.Error("want other inputs only after chmod 700")
 	}
 }
