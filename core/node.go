@@ -42,7 +42,7 @@ type Node struct {
 	Detours map[string]Detour `json:"detours,omitempty"`
 	// Scans: a scanner is installed, which makes bills of materials.
 	Scans bool `json:"scans,omitempty"`
-	// VolumeProblems are about the sources of volumes of running instances, sorted by volume.
+	// VolumeProblems are about the directories of volumes of running instances, sorted by volume.
 	VolumeProblems []VolumeProblem `json:"volume_problems,omitempty"`
 	// BadDisks are the disks of volumes and copies that fail, sorted by path. Since level 15.
 	BadDisks []BadDisk `json:"bad_disks,omitempty"`

@@ -149,7 +149,7 @@ const (
 	WithoutAny    = "*"
 )
 
-// VolumeProblem is a node's report about the source of a volume that an instance uses.
+// VolumeProblem is a node's report about the directory of a volume that an instance uses.
 type VolumeProblem struct {
 	Volume  string `json:"volume"` // its id
 	Message string `json:"message"`

@@ -95,7 +95,7 @@ func errNothingToRecover(dataDir string) error {
 }
 
 // correctOlderStore returns the writes with which a store continues that is older than its mark; none if it is not.
-// They revoke tokens again, and begin a recovery as a restore does, because the store may not know the running instances.
+// They revoke tokens again, and begin a recovery, because the store may not know the running instances.
 func correctOlderStore(ctx context.Context, mark *storemark.Mark, r core.Reader) (*OlderStore, []core.Op, error) {
 	position := positionOf(r.(positioned)) // raftstore.Recover passes its store
 	if !mark.IsAheadOf(position) {

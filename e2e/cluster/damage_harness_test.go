@@ -24,24 +24,36 @@ import (
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
-// ledgerSite is one standalone node or three voters with the service db, whose volume is on n1. Its operator types only
-// what instard and the status advise.
+// ledgerSite is one standalone node or three voters with the service db. Its operator types only what instard and the
+// status advise.
 type ledgerSite struct {
 	*testing.T
 	hosts    *lab.Lab
 	nodes    []*node.Node
 	dir      string
+	at       int    // index of the node that is damaged
 	rows     string // that db has acknowledged
 	snapshot string // a snapshot file that the operator has; empty: none
 }
 
-const ledgerOnFirstNode = `service "db" {
-  artifact { source = %q }
-  compute "process" { command = ["./ledger", "127.0.0.1:${port.http}", "data/rows"] }
-  constraint {
+// The volume of db is on n1, or it has a copy and is on any node.
+const (
+	onFirstNode = `constraint {
     attribute = "node.name"
     value     = "n1"
   }
+  volume "data" { path = "data" }`
+	withCopy = `volume "data" {
+    path       = "data"
+    copies     = 2
+    copy_every = "1s"
+    max_loss   = "5s"
+  }`
+)
+
+const ledgerService = `service "db" {
+  artifact { source = %q }
+  compute "process" { command = ["./ledger", "127.0.0.1:${port.http}", "data/rows"] }
   port "http" {}
   health "http" {
     path        = "/"
@@ -50,11 +62,16 @@ const ledgerOnFirstNode = `service "db" {
     healthy_for = "100ms"
   }
   route "db" { listen = "0.0.0.0:8080" }
-  volume "data" { path = "data" }
+  %s
   rollout { bake = "0s" }
 }`
 
-func newLedgerSite(t *testing.T, size int) *ledgerSite {
+// sshStandIn runs `ssh HOST sudo cat PATH` on n1 as if HOST had its data directory at the same path.
+const sshStandIn = `#!/bin/bash
+[[ $1 == %s && $2 == sudo ]] && exec "$3" "${4/\/n1\//\/n2\/}"
+`
+
+func newLedgerSite(t *testing.T, size int, volume string) *ledgerSite {
 	need.Root(t)
 	need.Processor(t)
 	s := &ledgerSite{T: t}
@@ -78,10 +95,12 @@ func newLedgerSite(t *testing.T, size int) *ledgerSite {
 		})
 		s.nodes = c.Nodes
 		harness.FailOn(t, err)
+		ssh := fmt.Appendf(nil, sshStandIn, s.hosts.Address(2))
+		harness.FailOn(t, os.WriteFile(filepath.Join(s.dir, "ssh"), ssh, 0o700))
 	}
 
 	harness.FailOn(t, node.BuildPackage(t.Context(), harness.Built.Repository, "./e2e/apps/ledger", s.dir+"/"))
-	declaration := fmt.Appendf(nil, ledgerOnFirstNode, filepath.Join(s.dir, "ledger"))
+	declaration := fmt.Appendf(nil, ledgerService, filepath.Join(s.dir, "ledger"), volume)
 	harness.FailOn(t, os.WriteFile(filepath.Join(s.dir, "db.hcl"), declaration, 0o600))
 	s.must(0, "instar apply -yes db.hcl")
 	s.addRow()
@@ -103,7 +122,8 @@ func (s *ledgerSite) tearDown() {
 func (s *ledgerSite) try(at int, command string) (string, error) {
 	args := s.hosts.Enter(at+1, []string{"bash", "-ec", command})
 	cmd := exec.CommandContext(s.Context(), args[0], args[1:]...)
-	cmd.Dir, cmd.Env = s.dir, append(s.nodes[at].Environment(), "PATH="+harness.Built.Bin+":"+os.Getenv("PATH"))
+	cmd.Dir = s.dir
+	cmd.Env = append(s.nodes[at].Environment(), "PATH="+s.dir+":"+harness.Built.Bin+":"+os.Getenv("PATH"))
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
@@ -149,12 +169,22 @@ func (s *ledgerSite) addRow() {
 }
 
 // advised matches the commands of a hint that change something.
-var advised = regexp.MustCompile("`((?:mv|echo|instard (?:teardown|restore|cluster)|" +
+var advised = regexp.MustCompile("`((?:mv|echo|install|instard (?:teardown|restore|cluster)|" +
 	"instar (?:token revoke|service restart|cluster init)) ?[^`]*)`")
+
+// advisedForVolume matches the commands that bring the data of a volume back. They ask a question, and are refused
+// until the cluster has noticed the loss.
+var advisedForVolume = regexp.MustCompile("`(instar (?:volume failover|backup restore) [^`]*)`")
 
 // follow types the commands of a hint. Of two ways, it takes that with a snapshot file if it has one.
 func (s *ledgerSite) follow(at int, hint string) (hasTyped bool) {
 	s.Helper()
+	if match := advisedForVolume.FindStringSubmatch(hint); match != nil {
+		out, err := s.try(at, match[1]+" -yes")
+		s.Logf("$ %s -yes\n%s", match[1], out)
+		return err == nil
+	}
+
 	for _, match := range advised.FindAllStringSubmatch(hint, -1) {
 		command, needsFile := strings.CutSuffix(match[1], " FILE")
 		if needsFile && s.snapshot == "" {
@@ -174,14 +204,14 @@ func (s *ledgerSite) follow(at int, hint string) (hasTyped bool) {
 	return hasTyped
 }
 
-// heal starts n1, and follows all advice until the site is well.
+// heal starts the damaged node, and follows all advice until the site is well.
 func (s *ledgerSite) heal() {
 	s.Helper()
-	const at = 0
+	at := s.at
 	n, mustApply := s.nodes[at], false
 	_ = n.StartAgain(s.Context()) // its log says why it has ended
 
-	harness.FailOn(s.T, waittest.Poll(s.Context(), harness.Patience, "the site is well", func() error {
+	harness.FailOn(s.T, waittest.Poll(s.Context(), harness.Patience/5, "the site is well", func() error {
 		if !n.Running() {
 			hint := n.Log(1)
 			s.Log(n.Log(2))
@@ -207,7 +237,7 @@ func (s *ledgerSite) heal() {
 		return s.checkWell(at)
 	}))
 
-	if harness.Exists(filepath.Join(s.nodes[0].DataDir(), "volumes/db/data/1/rows.twice")) {
+	if len(s.find("n?/volumes/db/data/*/rows.twice")) > 0 {
 		s.Fatal("I11: the volume has had two writers")
 	}
 }
@@ -223,10 +253,18 @@ func (s *ledgerSite) checkWell(at int) error {
 		if problem.Code == core.ProblemRecovery {
 			_, _ = s.try(at, "instar recovery approve -yes -destroy-unknown") // refused until all targets have reported
 		}
-		if problem.Severity != core.SeverityNotice {
-			s.follow(at, problem.Hint)
-			return fmt.Errorf("the status has the problem %+v", problem)
+		if _, command, _ := strings.Cut(problem.Hint, "Then: "); problem.Code == core.ProblemCopyDiffered {
+			_, _ = s.try(at, command) // the problem stays until it finds no difference
 		}
+	}
+	problems := slices.DeleteFunc(status.Risks, func(r core.Risk) bool { return r.Severity == core.SeverityNotice })
+	for _, problem := range problems {
+		if s.follow(at, fmt.Sprintln(problem.Message, problem.Cause, problem.Hint)) {
+			break
+		}
+	}
+	if len(problems) > 0 {
+		return fmt.Errorf("the status has the problems %+v", problems)
 	}
 
 	if rows, err := s.request(http.MethodGet, ""); err != nil || rows != s.rows {
@@ -245,4 +283,11 @@ func (s *ledgerSite) checkWell(at int) error {
 		return fmt.Errorf("the nodes have the logs %+v", heads)
 	}
 	return nil
+}
+
+// find returns the files of the site that match a pattern.
+func (s *ledgerSite) find(pattern string) []string {
+	paths, err := filepath.Glob(filepath.Join(s.dir, pattern))
+	harness.FailOn(s.T, err)
+	return paths
 }

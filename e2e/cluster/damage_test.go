@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/storemark"
 	"github.com/instarhq/instar/e2e/lib/harness"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk/kit/waittest"
@@ -24,32 +25,27 @@ var (
 	damageMatch = flag.String("damage-match", "", "only damages such as 'cut store/state.db' that match this")
 )
 
-// withoutWayOut matches the damages, after the kind of node, for which instar names no command yet. The manual has
-// them among the limits. They run only with -damage-match.
-var withoutWayOut = regexp.MustCompile(strings.Join([]string{
-	`drivers/targets/.*/state/(.*\.json|format)$`, // the target stays unhealthy, and names the file
-	`^single older store$`,                        // the proxy has a newer route, and refuses that of the store
-	`deleted identity$`,                           // the hint needs a file from another machine
-}, "|"))
-
 // damage is one way to damage one path of a data directory. The path is a pattern, because some names are random.
 type damage struct{ way, path string }
 
 func (d damage) String() string { return d.way + " " + d.path }
 
-// randomName matches the names of instances, digests, and files of Raft's log.
-var randomName = regexp.MustCompile(`[^/]*(db-[a-z0-9]{8}|[0-9a-f]{12})[^/.]*`)
+func (d damage) isOfVolumes() bool {
+	return d.path == "volumes" || strings.HasPrefix(d.path, "volumes/")
+}
 
-// damagesOf lists each way to damage each file and folder. What a service has in its volume is its own affair.
+// randomName matches the names of instances, digests, and files of Raft's log, and the node and the slot of a copy.
+var randomName = regexp.MustCompile(`[^/]*(db-[a-z0-9]{8}|[0-9a-f]{12}|change-[A-Z0-9]{26})[^/.]*|\bn[123]\b|\b[ab]\b`)
+
+// damagesOf lists each way to damage each file and folder.
 func damagesOf(t *testing.T, dataDir string) (all []damage) {
 	harness.FailOn(t, filepath.WalkDir(dataDir, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || path == dataDir {
 			return nil //nolint:nilerr // the daemon runs, and deletes files
 		}
 		path = randomName.ReplaceAllString(strings.TrimPrefix(path, dataDir+"/"), "*")
+		path = strings.Replace(path, "volumes/db/data/1", volumeFolder, 1)
 		switch {
-		case path == "volumes":
-			return fs.SkipDir
 		case entry.IsDir():
 			all = append(all, damage{"deleted", path}, damage{"older", path})
 		case entry.Type().IsRegular():
@@ -61,21 +57,23 @@ func damagesOf(t *testing.T, dataDir string) (all []damage) {
 	return slices.Compact(all)
 }
 
-// inflict kills the daemon of n1, and damages its data directory. Its instances go on, unless the damage is to
-// their drivers.
+// inflict kills the daemon of a node, and damages its data directory. Its instances go on, unless the damage is to
+// their drivers, or the disk of the volumes is reverted. prepare runs when db has all its rows.
 func (s *ledgerSite) inflict(d damage, prepare func()) {
-	n, old := s.nodes[0], filepath.Join(s.dir, "old")
+	n, old := s.nodes[s.at], filepath.Join(s.dir, "old")
 	if d.way == "older" {
 		harness.FailOn(s.T, n.Kill())
-		s.must(0, "rm -rf old; cp -a n1 old || test -d old") // the drivers change files meanwhile
+		s.must(s.at, "rm -rf old; cp -a "+n.DataDir()+" old || test -d old") // the drivers change files meanwhile
 		s.heal()
-		s.must(0, "instar service restart db")
+		s.must(s.at, "instar service restart db")
 	}
 	s.addRow()
 	prepare()
 	harness.FailOn(s.T, n.Kill())
-	if strings.HasPrefix(d.path, "drivers") { // a driver reads its files only when it starts
-		harness.FailOn(s.T, s.hosts.Vanish(s.Context(), 1))
+
+	// A driver reads its files only when it starts.
+	if strings.HasPrefix(d.path, "drivers") || d.isOfVolumes() && d.way == "older" {
+		harness.FailOn(s.T, s.hosts.Vanish(s.Context(), s.at+1))
 	}
 
 	paths, err := filepath.Glob(filepath.Join(n.DataDir(), d.path))
@@ -131,35 +129,60 @@ func (s *ledgerSite) elect(isFirst bool) {
 	}
 }
 
+// siteKind is a kind of node whose data directory is damaged.
+type siteKind struct {
+	name    string
+	size    int
+	volume  string
+	takes   func(damage) bool
+	begin   func(*ledgerSite) // before each damage; nil: nothing
+	prepare func(*ledgerSite) // see inflict; nil: nothing
+	check   func(*ledgerSite) // after each damage; nil: nothing
+}
+
+var siteKinds = slices.Concat([]siteKind{
+	{name: "single", size: 1, volume: onFirstNode, takes: sparesVolumes},
+	{name: "leader", size: 3, volume: onFirstNode, takes: sparesVolumes, prepare: func(s *ledgerSite) { s.elect(true) }},
+	{
+		name: "follower", size: 3, volume: onFirstNode, takes: sparesVolumes,
+		prepare: func(s *ledgerSite) { s.elect(false) },
+	},
+}, volumeSiteKinds)
+
+func sparesVolumes(d damage) bool { return !d.isOfVolumes() }
+
+func (s *ledgerSite) run(step func(*ledgerSite)) {
+	if step != nil {
+		step(s)
+	}
+}
+
 // One file or folder of a node is damaged, and the operator types only what instard and the status advise. Then a
 // client finds all rows, the volume has never had two writers, all nodes have one root, and the status has no
 // problem.
 func TestEveryDamageHasAWayOut(t *testing.T) {
 	soak.Only(t)
-	for _, kind := range []struct {
-		name string
-		size int
-	}{{"single", 1}, {"leader", 3}, {"follower", 3}} {
+	for _, kind := range siteKinds {
 		t.Run(kind.name, func(t *testing.T) {
 			t.Parallel()
 			var todo []damage
 			for first := true; first || len(todo) > 0; first = false {
 				// One site takes one damage after the other. Only a failure needs a new one.
 				t.Run("site", func(t *testing.T) {
-					s := newLedgerSite(t, kind.size)
+					s := newLedgerSite(t, kind.size, kind.volume)
 					if first {
-						todo = chooseDamages(damagesOf(t, s.nodes[0].DataDir()), kind.name)
+						s.run(kind.begin)
+						all := damagesOf(t, s.nodes[s.at].DataDir())
+						todo = chooseDamages(slices.DeleteFunc(all, func(d damage) bool { return !kind.takes(d) }), kind.name)
 					}
 					for len(todo) > 0 {
 						d := todo[0]
 						todo = todo[1:]
 						t.Log("damage:", d)
-						s.inflict(d, func() {
-							if kind.size > 1 {
-								s.elect(kind.name == "leader")
-							}
-						})
+						s.run(kind.begin)
+						s.inflict(d, func() { s.run(kind.prepare) })
 						s.heal()
+						s.run(kind.check)
 					}
 				})
 			}
@@ -169,10 +192,7 @@ func TestEveryDamageHasAWayOut(t *testing.T) {
 
 func chooseDamages(all []damage, kind string) []damage {
 	pattern := regexp.MustCompile(*damageMatch)
-	all = slices.DeleteFunc(all, func(d damage) bool {
-		isKnown := *damageMatch == "" && withoutWayOut.MatchString(kind+" "+d.String())
-		return isKnown || !pattern.MatchString(d.String())
-	})
+	all = slices.DeleteFunc(all, func(d damage) bool { return !pattern.MatchString(d.String()) })
 	random := rand.New(rand.NewPCG(*damageSeed, uint64(len(kind)+int(kind[0]))))
 	random.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	if *damageCount == 0 {
@@ -195,7 +215,7 @@ func chooseDamages(all []damage, kind string) []damage {
 func TestLostStore(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
-	s := newLedgerSite(t, 1)
+	s := newLedgerSite(t, 1, onFirstNode)
 	for _, snapshot := range []string{"before.instar", ""} {
 		s.snapshot = snapshot
 		if snapshot != "" {
@@ -209,11 +229,39 @@ func TestLostStore(t *testing.T) {
 	}
 }
 
+// The store of a standalone node goes back to a time before a revocation, and before the instance that runs.
+func TestOlderStore(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	s := newLedgerSite(t, 1, onFirstNode)
+	s.must(0, "instar token create kept -role admin -q >kept")
+	for _, snapshot := range []string{"", "before.instar"} {
+		s.snapshot = snapshot
+		s.must(0, "instar token create former -role admin -q >former; instar snapshot save before.instar.new")
+		s.must(0, "mv before.instar.new before.instar")
+		s.inflict(damage{"older", "store"}, func() {
+			s.must(0, "instar token revoke token:former")
+			waittest.Until(t, "the mark has the revocation", func() bool {
+				changes := storemark.Read(s.nodes[0].DataDir()).Changes
+				return len(changes) > 0 && changes[len(changes)-1].Revocation
+			})
+		})
+
+		for range 2 { // a refused start must not bring the store up to its mark
+			if err := s.nodes[0].Start(t.Context()); err == nil || !strings.Contains(s.nodes[0].Log(2), "token:former") {
+				t.Fatalf("instard does not name the lost revocation: %v\n%s", err, s.nodes[0].Log(2))
+			}
+		}
+		s.heal()
+		s.must(0, "INSTAR_TOKEN_FILE=kept instar whoami; ! INSTAR_TOKEN_FILE=former instar whoami")
+	}
+}
+
 // n3 is off while a token is revoked. n2 returns with an old disk, and continues with n3. Then n1 returns.
 func TestForkedVoterComesBackWithItsVolume(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
-	s := newLedgerSite(t, 3)
+	s := newLedgerSite(t, 3, onFirstNode)
 	n1, n2, n3 := s.nodes[0], s.nodes[1], s.nodes[2]
 	s.must(0, "instar token create former -role admin -q >token")
 	const asFormer = "INSTAR_TOKEN_FILE=token instar whoami"

@@ -39,6 +39,44 @@ func (n *Node) checkVolumeData(ctx context.Context, view *state.View, vol *core.
 	return sdk.NotFound("its data is missing: node %s has no directory %s. %s", n.Name, path, remedyForLoss(view, vol))
 }
 
+// findMissingVolumes returns the volumes whose directories have vanished under running instances. A database can go on
+// with its open files and look healthy, but its writes reach no copy and no backup.
+func (n *Node) findMissingVolumes(ctx context.Context) []core.VolumeProblem {
+	root, view := volumedir.Dir(n.Dir), n.View()
+	var used []core.Volume
+	n.runningVolumes(view, func(service string, v *core.VolumeSpec) {
+		vol, _ := state.Volumes.Get(view, v.ID(service))
+		restore, _ := state.VolumeRestores.Get(view, vol.Service)
+		if v.Source == "" && vol.Node == n.Name && !restore.IsActive() {
+			used = append(used, vol)
+		}
+	})
+	if len(used) == 0 {
+		return nil
+	}
+
+	// A disk that hangs must not keep the daemon from ending.
+	found := make(chan []core.VolumeProblem, 1)
+	go func() {
+		var problems []core.VolumeProblem
+		for _, vol := range used {
+			path := root.Volume(vol.Service, vol.Name, vol.Number)
+			if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) && root.WasCreated(&vol) {
+				problems = append(problems, core.VolumeProblem{Volume: vol.ID(), Message: fmt.Sprintf(
+					"its directory %s has vanished, so no copy or backup gets what its instance writes. %s",
+					path, remedyForLoss(view, &vol))})
+			}
+		}
+		found <- problems
+	}()
+	select {
+	case problems := <-found:
+		return problems
+	case <-ctx.Done():
+		return nil
+	}
+}
+
 // isOlderThanCopy reports whether a volume has a whole copy although this node has created none of that copy's volumes.
 // Then the machine has gone back to a time before the service. One missing volume proves nothing, because a holder adds
 // new volumes to its copy by itself.

@@ -75,7 +75,9 @@ func (n *Node) Start(ctx context.Context, problemsChanged chan<- struct{}) {
 
 	if n.hasSources() {
 		n.adoptSources()
-		n.Go(func() { n.watchSources(ctx, problemsChanged) })
+	}
+	if n.Dir != "" {
+		n.Go(func() { n.watchDirectories(ctx, problemsChanged) })
 	}
 	n.clearAfterCrash(ctx)
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/pulse"
 	"github.com/instarhq/instar/core/platform/volumedir"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
@@ -21,6 +22,9 @@ import (
 
 // checkSourcesEvery is the interval at which the sources of running instances are checked.
 const checkSourcesEvery = 5 * time.Second
+
+// checkMissingEvery is that interval while the directory of a volume is missing.
+const checkMissingEvery = 100 * time.Millisecond
 
 // useSource returns the source of a volume for a new instance: a directory of the node with symbolic links resolved, or
 // a volume of the container engine.
@@ -187,6 +191,15 @@ func (n *Node) errSourceData(use *volumedir.Use, why string) error {
 // runningSources calls visit once for each volume with a directory as its source that a running instance of this node
 // declares.
 func (n *Node) runningSources(view *state.View, visit func(service string, v *core.VolumeSpec)) {
+	n.runningVolumes(view, func(service string, v *core.VolumeSpec) {
+		if v.Source != "" && v.EngineName() == "" {
+			visit(service, v)
+		}
+	})
+}
+
+// runningVolumes visits the volumes of each revision that has a running instance on this node.
+func (n *Node) runningVolumes(view *state.View, visit func(service string, v *core.VolumeSpec)) {
 	seen := map[string]bool{}
 	for id, inst := range state.Instances.By(view, state.ByNode, n.Name) {
 		key := core.RevisionID(inst.Service, inst.Revision)
@@ -198,9 +211,7 @@ func (n *Node) runningSources(view *state.View, visit func(service string, v *co
 		seen[key] = true
 		revision, _ := state.Revisions.Get(view, key)
 		for i := range revision.Spec.Volumes {
-			if v := &revision.Spec.Volumes[i]; v.Source != "" && v.EngineName() == "" {
-				visit(inst.Service, v)
-			}
+			visit(inst.Service, &revision.Spec.Volumes[i])
 		}
 	}
 }
@@ -224,18 +235,31 @@ func (n *Node) adoptSources() {
 	})
 }
 
-// watchSources checks the sources of running instances until ctx ends. It signals changed when the problems differ from
-// the last ones.
-func (n *Node) watchSources(ctx context.Context, changed chan<- struct{}) {
-	tick := time.NewTicker(checkSourcesEvery)
+// watchDirectories checks the volumes of running instances until ctx ends. It signals changed when the problems differ
+// from the last ones.
+func (n *Node) watchDirectories(ctx context.Context, changed chan<- struct{}) {
+	tick := pulse.NewTicker(checkSourcesEvery)
 	defer tick.Stop()
+	var soon <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+		case <-soon:
 		}
-		problems := n.findSourceProblems()
+
+		// The report of a missing volume advises a restore, so it must end before that restore does.
+		problems := n.findMissingVolumes(ctx)
+		if len(problems) > 0 {
+			soon = time.After(checkMissingEvery)
+		}
+		if n.hasSources() {
+			problems = append(problems, n.findSourceProblems()...)
+		}
+		slices.SortStableFunc(problems, func(x, y core.VolumeProblem) int { return strings.Compare(x.Volume, y.Volume) })
+		problems = slices.Compact(problems)
+
 		if last := n.sourceProblems.Swap(&problems); last == nil || !slices.Equal(*last, problems) {
 			select {
 			case changed <- struct{}{}:
@@ -253,8 +277,7 @@ func (n *Node) findSourceProblems() (problems []core.VolumeProblem) {
 			problems = append(problems, core.VolumeProblem{Volume: core.VolumeID(service, v.Name), Message: err.Error()})
 		}
 	})
-	slices.SortStableFunc(problems, func(x, y core.VolumeProblem) int { return strings.Compare(x.Volume, y.Volume) })
-	return slices.Compact(problems)
+	return problems
 }
 
 // checkRunningSource returns what is wrong with a source that an instance uses. The instance goes on running.
@@ -290,7 +313,7 @@ func (n *Node) Problems() []core.VolumeProblem {
 	if found := n.sourceProblems.Load(); found != nil {
 		return *found
 	}
-	if stored, _ := state.Nodes.Get(n.View(), n.Name); n.hasSources() {
+	if stored, _ := state.Nodes.Get(n.View(), n.Name); n.Dir != "" {
 		return stored.VolumeProblems
 	}
 	return nil
