@@ -38,10 +38,10 @@ func positionOf(store positioned) storemark.Position {
 }
 
 // checkStoreIsNotOlder refuses a store that lacks records which this node has had. It must run before the first write.
-// A node with other members gets such records from them.
+// A node with other members gets such records from them. Only a store that leads has applied its whole log by now.
 func (d *Daemon) checkStoreIsNotOlder() error {
 	mark, position := storemark.Read(d.dir.Path()), positionOf(d.store)
-	if d.hasOtherMembers() || !mark.IsAheadOf(position) {
+	if d.hasOtherMembers() || !d.store.IsLeader() || !mark.IsAheadOf(position) {
 		return nil
 	}
 
