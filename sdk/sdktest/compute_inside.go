@@ -19,7 +19,7 @@ var computeInside = []computeCheck{
 	{"env/isolated", "the instance does not inherit the environment of the driver", checkIsolatedEnv},
 	{"destroy/children", "I4: Destroy also ends the processes that the program has started", checkChildren},
 	{"exit/status", "a program that ends by itself has exactly its exit status", checkExitStatus},
-	{"mount/mode", "a mounted file has its permission bits", checkMountMode},
+	{"mount/mode", "a mounted file has its permission bits and its whole size", checkMountMode},
 	{"volume/writable", "what an instance writes to a volume is in its directory after Destroy", checkWritable},
 	{"volume/read-only", "I11: an instance cannot write to a read-only volume", checkReadOnly},
 	{"volume/owner", "the user of an instance can write to a volume with Own", checkOwner},
@@ -153,14 +153,16 @@ func checkExitStatus(c *computeRun) {
 
 func checkMountMode(c *computeRun) {
 	c.needs(c.Mounts, "mounts")
-	spec := c.scripted("stat -L -c %a conformance/plain conformance/program")
+	spec := c.scripted("stat -L -c %a conformance/plain conformance/program; stat -L -c %s conformance/plain")
+	large := []byte(strings.Repeat("x", 100_000))
 	// Both are readable for all, because a driver that does not know the user of an image has to make them so.
 	spec.Mounts = []sdk.Mount{
-		{Path: "conformance/plain", Data: []byte("x")}, {Path: "conformance/program", Data: []byte("y"), Mode: 0o555},
+		{Path: "conformance/plain", Data: large}, {Path: "conformance/program", Data: []byte("y"), Mode: 0o555},
 	}
 	c.create(spec)
 
-	got := c.awaitScript(spec.ID, 2)
+	got := c.awaitScript(spec.ID, 3)
+	wantField(c, "the size of a mounted file", got[2], strconv.Itoa(len(large)))
 	wantField(c, "the mode of a file without Mount.mode", got[0], "444")
 	wantField(c, "the mode of a file with Mount.mode", got[1], "555")
 }

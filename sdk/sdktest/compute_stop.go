@@ -39,11 +39,17 @@ func checkStopSignal(c *computeRun) {
 	made := c.create(spec)
 	c.awaitScript(spec.ID, 0)
 
-	// The second call is the repetition of a daemon that has lost the first answer.
+	// The first call is that of a daemon that ends meanwhile. The next daemon calls again, and repeats its call as if it
+	// had lost the answer.
 	began := time.Now()
+	if needed > 0 {
+		interrupted, cancel := context.WithTimeout(c.Context(), needed/20)
+		defer cancel()
+		go func() { _ = c.Driver.Destroy(interrupted, spec.ID, spec.Grace) }() // it may fail
+	}
 	ended := make(chan error, 2)
 	for n := range cap(ended) {
-		time.AfterFunc(time.Duration(n)*needed/10, func() { ended <- c.Driver.Destroy(c.Context(), spec.ID, spec.Grace) })
+		time.AfterFunc(time.Duration(n+1)*needed/10, func() { ended <- c.Driver.Destroy(c.Context(), spec.ID, spec.Grace) })
 	}
 
 	var err error
@@ -51,7 +57,7 @@ func checkStopSignal(c *computeRun) {
 	case err = <-ended:
 	case <-time.After(needed + (spec.Grace-needed)*3/4):
 		// Either the program has got no signal, or the driver always waits for the whole grace period.
-		hasStopped := c.hasWritten(made, "stopped")
+		hasStopped := c.countWritten(made, "stopped") > 0
 		err = c.awaitDestroy(ended, spec.Grace)
 		if !hasStopped && time.Since(began) >= spec.Grace {
 			c.Errorf("a program that ends at SIGTERM has run until the end of a grace period of %s: send the stop signal "+
@@ -60,7 +66,7 @@ func checkStopSignal(c *computeRun) {
 	}
 	if took := time.Since(began); took < needed {
 		c.Errorf("Destroy with a grace period of %s has returned after %s, but the program needs %s to stop: kill it only "+
-			"after DestroyRequest.grace, also if the call is repeated", spec.Grace, took, needed)
+			"after DestroyRequest.grace, also if the call is cancelled or repeated", spec.Grace, took, needed)
 	}
 
 	if err := errors.Join(err, c.awaitDestroy(ended, spec.Grace)); err != nil {
@@ -74,9 +80,10 @@ func (c *computeRun) awaitDestroy(ended <-chan error, grace time.Duration) error
 	return within(c, grace+c.patience(), "Destroy", func(context.Context) error { return <-ended })
 }
 
-// hasWritten reports whether an instance that is being destroyed has written a line. It is no fault if the output
-// cannot be read any more.
-func (c *computeRun) hasWritten(i sdk.Instance, line string) bool {
+// countWritten returns how often an instance that is ending or has ended has written a line. It is no fault if the
+// output cannot be read any more.
+func (c *computeRun) countWritten(i sdk.Instance, line string) int {
+	found := make(chan int, 1)
 	read := Check{Run: func(t T) {
 		var lines []string
 		tolerant := &computeRun{T: t, ComputeFixture: c.ComputeFixture}
@@ -85,11 +92,12 @@ func (c *computeRun) hasWritten(i sdk.Instance, line string) bool {
 		} else {
 			lines = strings.Split(c.Written(t, i), "\n")
 		}
-		if !slices.Contains(lines, line) {
-			t.Errorf("the output is %q", lines)
-		}
+		found <- len(slices.DeleteFunc(lines, func(written string) bool { return written != line }))
 	}}
-	return Record(c.Context(), read, c.patience()).Status == Passed
+	if Record(c.Context(), read, c.patience()).Status != Passed {
+		return 0
+	}
+	return <-found
 }
 
 // checkNoGrace compares two calls, because it does not know how long the backend needs for a removal.
@@ -145,11 +153,16 @@ func checkRemembered(c *computeRun) {
 }
 
 func checkRunsOnce(c *computeRun) {
-	lasting, ending := c.scripted("cat /proc/sys/kernel/random/uuid"), c.scripted("exit 3")
+	lasting, ending := c.scripted("cat /proc/sys/kernel/random/uuid"), c.scripted("echo run; exit 3")
 	c.create(lasting)
 	c.create(ending)
 	first := append(c.awaitScript(lasting.ID, 1), endOfScript)
-	exit := c.exited(ending.ID).Exit
+	failed := c.exited(ending.ID)
+	exit := failed.Exit
+	if runs := c.countWritten(failed, "run"); runs > 1 {
+		c.Errorf("a program that fails has run %d times: turn off the restarts of the backend, because the daemon "+
+			"replaces an instance that has exited", runs)
+	}
 
 	if c.Reopen != nil {
 		c.reopen()

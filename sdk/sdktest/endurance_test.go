@@ -16,6 +16,8 @@ var endurances = map[string]time.Duration{
 	"hold/default-timeout": 10 * time.Second,
 
 	"has a longest grace period": 2 * time.Second, "kills at a repeated Destroy": 2 * time.Second,
+	"kills when Destroy is cancelled": 2 * time.Second,
+
 	"has a longest drain": time.Second, "keeps the deadline of an endpoint that is back": time.Second,
 }
 

@@ -76,6 +76,10 @@ func (d *soundCompute) runScript(t *thing) error {
 		}
 	}
 	t.exit = p.exit()
+	if d.is("restarts a program that fails") && t.exit.Code != 0 && len(t.out) == 1 {
+		t.end()
+		return d.runScript(t)
+	}
 	return nil
 }
 
@@ -111,6 +115,9 @@ func (d *soundCompute) stopProgram(ctx context.Context, p *program, grace time.D
 	case <-p.ended:
 	case <-time.After(grace):
 	case <-ctx.Done():
+		if d.is("kills when Destroy is cancelled") {
+			p.signal(syscall.SIGKILL)
+		}
 	}
 	return ctx.Err()
 }

@@ -43,6 +43,8 @@ var wrongCompute = []wrong{
 	{"never sends the stop signal", "destroy/signal"},
 	{"has a longest grace period", "destroy/signal"},
 	{"kills at a repeated Destroy", "destroy/signal"},
+	{"kills when Destroy is cancelled", "destroy/signal"},
+	{"restarts a program that fails", "create/runs-once"},
 	{"takes no grace period for the default", "destroy/no-grace"},
 	{"remembers only ids that it has known", "destroy/remembered"},
 	{"forgets destroyed ids at Prune", "destroy/remembered"},
