@@ -136,6 +136,13 @@ func (a *Authority) describeError(err error) string {
 	if errors.As(err, &request) {
 		return fmt.Sprintf("%s cannot be reached: %s%s", a.displayName(), request.Err, outbound.Advice(request.Error()))
 	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Sprintf("%s has not answered in time: %s", a.displayName(), a.withoutPassword(err))
+	}
+	return a.withoutPassword(err)
+}
+
+func (a *Authority) withoutPassword(err error) string {
 	return strings.ReplaceAll(err.Error(), a.Directory, a.publicURL())
 }
 
