@@ -108,8 +108,9 @@ func (d *Daemon) followStore(ctx context.Context, mark *storemark.Mark) {
 		changes.Take()
 		view := d.state.View()
 		isAlone := isOnlyMember(view, d.cfg.Node)
+		isOutdated := view.Seq() != mark.Seq || mark.Time.IsZero()
 		switch {
-		case isAlone && (view.Seq() != mark.Seq || mark.Time.IsZero()):
+		case isAlone && isOutdated:
 			d.writeMark(view, mark)
 		case !isAlone && mayExist:
 			if err := storemark.Remove(d.dir.Path()); err != nil {

@@ -72,7 +72,8 @@ func (s *ledgerSite) inflict(d damage, prepare func()) {
 	harness.FailOn(s.T, n.Kill())
 
 	// A driver reads its files only when it starts.
-	if strings.HasPrefix(d.path, "drivers") || d.isOfVolumes() && d.way == "older" {
+	isReverted := d.isOfVolumes() && d.way == "older"
+	if strings.HasPrefix(d.path, "drivers") || isReverted {
 		harness.FailOn(s.T, s.hosts.Vanish(s.Context(), s.at+1))
 	}
 

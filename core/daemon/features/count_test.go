@@ -109,7 +109,8 @@ func (o *operator) scaledShop() core.Declared {
 
 	o.periods = nil
 	for i := range 3 {
-		if o.random.IntN(2) == 0 && (hasTarget || i > 0) {
+		isOptional := hasTarget || i > 0
+		if o.random.IntN(2) == 0 && isOptional {
 			continue
 		}
 		p := period{isMin: o.random.IntN(2) == 0, count: o.random.IntN(4)}

@@ -64,7 +64,8 @@ func TestOnlyMissingProgressIsAStall(t *testing.T) {
 				total += more
 				return total, nil
 			})
-			if isStall != c.isStall || isStall && time.Since(began) != transferLimit {
+			isMistimed := isStall && time.Since(began) != transferLimit
+			if isStall != c.isStall || isMistimed {
 				t.Errorf("%s: %t after %s", name, isStall, time.Since(began))
 			}
 		})

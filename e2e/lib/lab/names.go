@@ -20,8 +20,8 @@ type Names struct {
 	isSilent atomic.Bool
 }
 
-// ServeNames gives the hosts DNS. They share /etc/resolv.conf with the machine, so each one gets the address of its first
-// server on its own loopback interface, and is answered there. No question leaves the lab.
+// ServeNames gives the hosts DNS. They share /etc/resolv.conf with the machine, so each one gets the address of its
+// first server on its own loopback interface, and is answered there. No question leaves the lab.
 func (l *Lab) ServeNames(ctx context.Context) (*Names, error) {
 	server := "127.0.0.1" // what resolvers ask without that file
 	config, err := dns.ClientConfigFromFile("/etc/resolv.conf")

@@ -58,7 +58,7 @@ func newDeclaration(node ast.Decl) (*declaration, error) {
 	return &declaration{text: text.String(), names: identifiers(node)}, nil
 }
 
-// namesOf returns the names that lead to a declaration. A method belongs to its type, because any interface may call it.
+// namesOf returns the names that lead to a declaration. A method belongs to its type, because an interface may call it.
 func namesOf(node ast.Decl) []string {
 	var names []string
 	switch node := node.(type) {

@@ -25,9 +25,9 @@ type inputs struct {
 	helpers  string            // the source of e2e/lib, which reads some pages for the tests
 }
 
-// keysOf returns for each job a digest of what it depends on: the programs, its own source, and the pages that it names.
-func keysOf(repo repository, jobs []job) (map[string]string, error) {
-	in, err := readInputs(repo)
+// keysOf returns a digest of what each job depends on: the programs, its own source, and the pages that it names.
+func (r repository) keysOf(jobs []job) (map[string]string, error) {
+	in, err := readInputs(r)
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +41,7 @@ func keysOf(repo repository, jobs []job) (map[string]string, error) {
 		}
 
 		if folders[j.folder] == nil {
-			folders[j.folder], err = catalog.ReadDeclarations(filepath.Join(string(repo), j.folder))
+			folders[j.folder], err = catalog.ReadDeclarations(filepath.Join(string(r), j.folder))
 			if err != nil {
 				return nil, err
 			}

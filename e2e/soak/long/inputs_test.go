@@ -42,7 +42,7 @@ func TestAnEditOwesWhatDependsOnIt(t *testing.T) {
 
 	jobs := []job{{folder: "e2e/a"}, {folder: "e2e/a"}, steps[0]}
 	jobs[0].test.Name, jobs[1].test.Name = "TestGuide", "TestOther"
-	before, err := keysOf(repo, jobs)
+	before, err := repo.keysOf(jobs)
 	failOn(t, err)
 
 	for _, edit := range []struct{ file, from, to, owed string }{
@@ -65,7 +65,7 @@ func TestAnEditOwesWhatDependsOnIt(t *testing.T) {
 		{"e2e/a/a_test.go", "      {}", " { build() }", "TestGuide TestOther"},
 	} {
 		write(t, edit.file, strings.Replace(files[edit.file], edit.from, edit.to, 1))
-		after, err := keysOf(repo, jobs)
+		after, err := repo.keysOf(jobs)
 		failOn(t, err)
 		write(t, edit.file, files[edit.file])
 
@@ -81,7 +81,7 @@ func TestAnEditOwesWhatDependsOnIt(t *testing.T) {
 	}
 
 	failOn(t, os.Remove("e2e/testdata/shop.hcl"))
-	after, err := keysOf(repo, jobs)
+	after, err := repo.keysOf(jobs)
 	failOn(t, err)
 	if after["e2e/a TestOther"] == before["e2e/a TestOther"] {
 		t.Error("a deleted file owes nothing")

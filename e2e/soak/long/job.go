@@ -135,7 +135,8 @@ func ofParts(jobs []job, parts []string) ([]job, error) {
 	for _, j := range jobs {
 		known, tests = append(known, j.parts()...), append(tests, j.test.Name)
 		isNamed := func(part string) bool {
-			return part == j.test.Name && j.suite == "" || slices.Contains(j.parts(), part)
+			isItsTest := part == j.test.Name && j.suite == ""
+			return isItsTest || slices.Contains(j.parts(), part)
 		}
 		if slices.ContainsFunc(parts, isNamed) {
 			chosen = append(chosen, j)

@@ -88,7 +88,8 @@ func (l *ledger) owed(jobs []job) []job {
 func (l *ledger) sortLongestFirst(jobs []job) {
 	length := func(j job) int {
 		e := l.Jobs[j.String()]
-		if e.PassedWith == "" && (j.isStep() || j.test.Kind == catalog.Host) {
+		isKnownToBeLong := j.isStep() || j.test.Kind == catalog.Host
+		if e.PassedWith == "" && isKnownToBeLong {
 			return math.MaxInt
 		}
 		return e.Seconds

@@ -101,7 +101,7 @@ func runOwed(ctx context.Context, o options, folders []string, s *scheduler) err
 	}
 
 	repo := repository(".")
-	keys, err := keysOf(repo, all)
+	keys, err := repo.keysOf(all)
 	if err != nil {
 		return err
 	}

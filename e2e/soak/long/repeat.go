@@ -90,7 +90,7 @@ func roundsOf(folders []string, rounds int) ([]job, error) {
 // returns when the process has ended. The children are spared, because tests stop some of them on purpose.
 func pauseAtRandom(process *os.Process) {
 	for {
-		time.Sleep(rand.N(200 * time.Millisecond))
+		<-time.After(rand.N(200 * time.Millisecond))
 		if process.Signal(syscall.SIGSTOP) != nil {
 			return
 		}
@@ -99,7 +99,7 @@ func pauseAtRandom(process *os.Process) {
 		if rand.N(10) == 0 {
 			longest = time.Second
 		}
-		time.Sleep(rand.N(longest))
+		<-time.After(rand.N(longest))
 		_ = process.Signal(syscall.SIGCONT) // it may have been killed
 	}
 }

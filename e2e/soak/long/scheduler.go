@@ -121,7 +121,8 @@ func (s *scheduler) canBegin(hasRoom bool) bool {
 			return false
 		}
 	}
-	return len(s.running) == 0 || hasRoom && len(s.running) < s.places
+	hasPlace := hasRoom && len(s.running) < s.places
+	return len(s.running) == 0 || hasPlace
 }
 
 func (s *scheduler) isOver() bool {

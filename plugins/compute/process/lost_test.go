@@ -180,8 +180,12 @@ func TestDamagedRecords(t *testing.T) {
 		file              string
 		isDeleted, isOver bool
 	}{
-		{file: "instance.json"}, {file: "instance.json", isDeleted: true}, {file: "instance.json", isOver: true},
-		{file: "started.json"}, {file: "started.json", isDeleted: true}, {file: "started.json", isOver: true},
+		{file: "instance.json"},
+		{file: "instance.json", isDeleted: true},
+		{file: "instance.json", isOver: true},
+		{file: "started.json"},
+		{file: "started.json", isDeleted: true},
+		{file: "started.json", isOver: true},
 		{file: "exit.json", isOver: true},
 	} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
