@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/ensembles"
 	"github.com/instarhq/instar/core/deploy/rights"
@@ -20,7 +22,7 @@ type Change struct {
 	// Derived says that instar has made the set from stored revisions, so it skips the stage complete.
 	Derived bool
 	// Signatures of the artifacts that are newer than the stored ones. The stage complete searches them.
-	Signatures Signatures
+	Signatures admission.Signatures
 	// Expect has the Seq of each service for which a plan was made. If another revision or count is desired since, the
 	// error is CodeConflict.
 	Expect map[string]uint64
@@ -74,10 +76,10 @@ type attempt struct {
 	onlyPlan bool      // the transaction will be discarded
 
 	plan     core.Plan
-	declared []string      // the services that the change names; planEnvironments may add others
-	joined   *environments // from planEnvironments
-	asked    *proposal     // from admitPlan
-	rollouts []string      // from beginRollouts
+	declared []string            // the services that the change names; planEnvironments may add others
+	joined   *environments       // from planEnvironments
+	asked    *admission.Proposal // from admitPlan
+	rollouts []string            // from beginRollouts
 }
 
 func (a *attempt) run(ctx context.Context, stages ...stage) error {
@@ -158,6 +160,13 @@ func (e *Engine) SubmitIn(ctx context.Context, tx *state.Tx, c Change) (core.App
 	return core.Applied{Rollouts: a.rollouts, Plan: &a.plan}, nil
 }
 
+// SubmitDerived is SubmitIn for a set that instar has made from stored revisions. reason is that of the rollouts.
+func (e *Engine) SubmitDerived(
+	ctx context.Context, tx *state.Tx, meta core.Meta, set core.Set, reason string,
+) (core.Applied, error) {
+	return e.SubmitIn(ctx, tx, Change{Meta: meta, Set: set, Reason: reason, Derived: true})
+}
+
 // addCurrentRollouts adds the rollouts in progress of the set's services to the answer, also those that an earlier
 // request has begun.
 func addCurrentRollouts(view state.Reader, applied *core.Applied, set *core.Set) {
@@ -168,17 +177,8 @@ func addCurrentRollouts(view state.Reader, applied *core.Applied, set *core.Set)
 	}
 	for i := range set.Services {
 		name := set.Services[i].Name
-		if id := CurrentRollout(view, name); id != "" && !known[name] {
+		if id := state.CurrentRollout(view, name); id != "" && !known[name] {
 			applied.Rollouts = append(applied.Rollouts, id)
 		}
 	}
-}
-
-// CurrentRollout returns the id of a service's rollout in progress; empty: there is none.
-func CurrentRollout(r state.Reader, service string) string {
-	svc, _ := state.Services.Get(r, service)
-	if newest, ok := state.Rollouts.Get(r, core.RolloutID(service, svc.Rollouts)); ok && !newest.Phase.Done() {
-		return newest.ID()
-	}
-	return ""
 }

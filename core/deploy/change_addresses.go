@@ -12,7 +12,6 @@ import (
 	"sync"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/english"
 	"github.com/instarhq/instar/sdk/kit/setting"
@@ -26,17 +25,6 @@ const (
 
 // AddressChecker asks a member whether it could hold an IP.
 type AddressChecker func(ctx context.Context, node string, ip netip.Addr) (core.AddressCheck, error)
-
-// mayDeclareAddresses refuses deployers and Git sources: an address belongs to all services.
-func mayDeclareAddresses(caller identity.Caller, set core.Set) error {
-	if len(set.Addresses) == 0 || caller.Role != core.AccessDeployer && !caller.IsLimited() {
-		return nil
-	}
-	name := set.Addresses[0].Name
-	return core.Errorf(core.CodeDenied, "%s may not declare the address %q, which belongs to the whole cluster",
-		caller.Principal, name).WithObject(core.KindAddress, name).
-		WithHint("move the block to a file of its own, which an operator applies with instar apply")
-}
 
 // checkNewAddresses is a step of the stage complete. It asks the machines about each IP that the cluster does not have.
 func checkNewAddresses(ctx context.Context, a *attempt) error {

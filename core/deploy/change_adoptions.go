@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/outside"
 	"github.com/instarhq/instar/core/deploy/planning"
@@ -92,11 +94,11 @@ func (t *takeover) checkEmptyAnonymous(ctx context.Context, o *adoption) {
 
 	startEmpty := "to start with an empty " + o.block.Path + ", " + o.setting("null")
 	svc, _ := state.Services.Get(t.r, o.Name)
-	had := volumesWithData(t.r, &svc, o.Name, &o.Spec)
+	had := admission.VolumesWithData(t.r, &svc, o.Name, &o.Spec)
 	for _, v := range o.Spec.Volumes {
 		switch {
 		case v.ReadOnly || v.Name == o.block.Name:
-		case slices.ContainsFunc(had, func(h core.VolumeSpec) bool { return isSameData(&h, &v) }):
+		case slices.ContainsFunc(had, func(h core.VolumeSpec) bool { return admission.IsSameData(&h, &v) }):
 			t.refuse(o.Name, "if the image has moved its VOLUME, keep the old image, or migrate the data as the "+
 				"image's manual says; "+startEmpty,
 				"service %q may not find its data: that is in %s, and %s would be a new, empty volume",
@@ -174,8 +176,8 @@ func (t *takeover) checkOtherUsers(o *adoption, source string) error {
 		if !isOwn && !planning.ShareFiles(t.r, user, &other) {
 			continue
 		}
-		if !t.caller.mayChange(other.Service) {
-			return errForeignSource(t.caller, user, other.ID())
+		if !t.caller.MayChange(other.Service) {
+			return admission.ErrForeignSource(t.caller, user, other.ID())
 		}
 
 		svc, _ := state.Services.Get(t.r, other.Service)
@@ -185,7 +187,7 @@ func (t *takeover) checkOtherUsers(o *adoption, source string) error {
 				"service %q writes to %s, which volume %s adopts", other.Service, other.Volume.Source, o.id)
 		}
 	}
-	return checkLeftSources(t.r, t.caller, user)
+	return admission.CheckLeftSources(t.r, t.caller, user)
 }
 
 // adopt plans the copy of an original.
@@ -217,7 +219,7 @@ func (t *takeover) adopt(o *adoption, found *answer) {
 	t.awaitWriters(o.Name, found)
 
 	isDeclared := o.stored.IsAdopting() && o.stored.HasOriginal(found.Source)
-	if id := CurrentRollout(t.r, o.Name); id != "" && o.stored.IsAdopting() {
+	if id := state.CurrentRollout(t.r, o.Name); id != "" && o.stored.IsAdopting() {
 		if !isDeclared {
 			t.refuse(o.Name, "end it first: instar rollout abort "+id, "rollout %s adopts %s", id, o.stored.Adopts.Source)
 		}
@@ -299,26 +301,3 @@ func (t *takeover) compareWithOriginal(ctx context.Context, o *adoption) {
 }
 
 func clockOf(at time.Time) string { return at.UTC().Format("2006-01-02 15:04:05 UTC") }
-
-// checkNotAdopted refuses to return to a source that a managed volume has replaced. It lacks all writes since (I11).
-func checkNotAdopted(r state.Reader, s *proposed) error {
-	for _, v := range s.spec.Volumes {
-		vol, isReplaced := state.SuccessorOf(r, s.name, &v)
-		if !isReplaced || slices.Contains(servingSpec(r, s.name).Volumes, v) {
-			continue
-		}
-
-		return core.Errorf(core.CodeConflict, "service %q would start with outdated data: volume %s has adopted %s at %s",
-			s.name, vol.ID(), v.Source, clockOf(vol.Adopts.At)).WithObject(core.KindService, s.name).
-			WithHint("apply the version that you want with adopt in place of source. To give up all writes since then, "+
-				"first run `instar service scale %s 0 -wait` and `instar volume remove %s`", s.name, vol.ID())
-	}
-	return nil
-}
-
-// continuesSource reports whether the managed volume next has, or gets, the data of the source in had.
-func continuesSource(r state.Reader, service string, had, next *core.VolumeSpec) bool {
-	vol, _ := state.Volumes.Get(r, next.ID(service))
-	isManaged := vol.IsAdopting() || vol.Exists() && vol.Source == ""
-	return next.Source == "" && isManaged && vol.HasOriginal(had.Source)
-}

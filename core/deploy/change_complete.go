@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/place"
 	"github.com/instarhq/instar/core/deploy/planning"
@@ -24,9 +26,9 @@ func normalise(_ context.Context, a *attempt) (err error) {
 	if err != nil {
 		return err
 	}
-	early := &proposal{} // the size is checked before artifacts are pinned, which may take long
-	early.addSet(a.Set, plannedCreates(a.r, a.Set))
-	return checkTotal(a.r, early)
+	early := &admission.Proposal{} // the size is checked before artifacts are pinned, which may take long
+	early.AddSet(a.Set, plannedCreates(a.r, a.Set))
+	return admission.CheckTotal(a.r, early)
 }
 
 // plannedCreates makes the part of the plan that is known before artifacts are pinned: services that do not exist yet.
@@ -124,7 +126,8 @@ func (e *Engine) checkWorkloads(ctx context.Context, r state.Reader, set core.Se
 		}
 
 		hasSource := slices.ContainsFunc(d.Spec.Volumes, func(v core.VolumeSpec) bool { return v.Source != "" })
-		if !hasSource && !can(r, core.DriverCompute, d.Spec.Compute.Driver, sdk.CapCheck) || e.isServing(r, d) {
+		canCheck := state.HasCapability(r, core.DriverCompute, d.Spec.Compute.Driver, string(sdk.CapCheck))
+		if !hasSource && !canCheck || e.isServing(r, d) {
 			continue
 		}
 		if err := askTargets(ctx, e.drivers, d, candidateTargets(r, d, targets)); err != nil {
@@ -191,35 +194,11 @@ func findSignatures(ctx context.Context, a *attempt) error {
 }
 
 // sealValues encrypts the declared values of secrets, except those that the secrets have already.
-func sealValues(ctx context.Context, a *attempt) error {
-	e := a.engine
-	if err := mayDeclare(ctx, a.r, &a.Set); err != nil { // first, because comparing a value would confirm a guess
-		return err
-	}
-	for _, d := range a.Set.Secrets {
-		if len(d.Value) == 0 {
-			continue
-		}
-		if err := e.checkSecret(d.Name, &core.NewSecretValue{Value: d.Value}); err != nil {
-			return err
-		}
-		same, err := e.hasValue(ctx, d.Name, d.Value)
-		if err != nil {
-			return err
-		}
-		if same {
-			continue
-		}
-		if err := checkVariables(&a.Set, d.Name, d.Value); err != nil {
-			return err
-		}
-		value := e.newValue(d.Name, a.Meta.Principal)
-		if a.onlyPlan { // a plan creates no key and is the same each time, but the size of its transaction counts
-			value.ID, value.Sealed = "", make([]byte, len(d.Value))
-		} else if err := e.sealer.Seal(ctx, &value, d.Value); err != nil {
-			return err
-		}
-		a.values = append(a.values, value)
-	}
-	return nil
+func sealValues(ctx context.Context, a *attempt) (err error) {
+	a.values, err = a.engine.SealDeclared(ctx, a.r, &a.Set, a.Meta.Principal, a.onlyPlan)
+	return err
+}
+
+func checkUsers(ctx context.Context, a *attempt) error {
+	return a.engine.CheckUsers(ctx, a.r, &a.Set, a.warnings)
 }

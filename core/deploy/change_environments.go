@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/deploy/planning"
@@ -163,7 +165,7 @@ func mayChangeEnvironment(ctx context.Context, r state.Reader, is *core.Environm
 	was, exists := state.Environments.Get(r, is.Name)
 	changed := !exists || !slices.Equal(was.Services, is.Services) || was.PreviewHost != is.PreviewHost
 	for _, service := range slices.Concat(was.Services, is.AllServices()) {
-		if changed && !caller.MayChange(service) || rolls[service] && !mayChangeOrOwns(r, caller, service) {
+		if changed && !caller.MayChange(service) || rolls[service] && !admission.MayChangeOrOwns(r, caller, service) {
 			return core.Errorf(core.CodeDenied,
 				"%s may not change the service %q, which would change together with environment %q",
 				caller.Principal, service, is.Name).
@@ -171,7 +173,7 @@ func mayChangeEnvironment(ctx context.Context, r state.Reader, is *core.Environm
 				WithHint("an administrator can give you a token that names all services of the environment")
 		}
 		if !slices.Contains(is.AllServices(), service) {
-			if err := mayDetach(r, caller, service); err != nil {
+			if err := admission.MayDetach(r, caller, service); err != nil {
 				return err
 			}
 		}
@@ -311,9 +313,4 @@ func rejoin(tx *state.Tx, w *planning.Writer, service string, number int) {
 	if change, has := rollout.Rejoin(view, number, w.Now); has {
 		w.Advance(tx, view, change)
 	}
-}
-
-func errNoEnvironment(name string) error {
-	return core.Errorf(core.CodeNotFound, "no environment named %q", name).
-		WithObject(core.KindEnvironment, name).WithHint("`instar environment list` lists the environments")
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/sdk"
@@ -27,7 +29,7 @@ func describeImages(ctx context.Context, a *attempt) error {
 	a.images = map[string]*core.Image{}
 	for i := range a.Set.Services {
 		name, s := a.Set.Services[i].Name, &a.Set.Services[i].Spec
-		if s.Artifact.Digest == "" || !DriverCan(a.r, s.Compute.Driver, sdk.CapImages) {
+		if s.Artifact.Digest == "" || !admission.DriverCan(a.r, s.Compute.Driver, sdk.CapImages) {
 			continue
 		}
 
@@ -63,7 +65,7 @@ func (e *Engine) CheckMovedVolume(ctx context.Context, d *core.Declared) error {
 	view := e.state.View()
 	return planning.CheckMovedVolume(view, d, func(s *core.Spec) (image core.Image) {
 		images, ok := e.drivers.(Images)
-		if ok && s.Artifact.Digest != "" && DriverCan(view, s.Compute.Driver, sdk.CapImages) {
+		if ok && s.Artifact.Digest != "" && admission.DriverCan(view, s.Compute.Driver, sdk.CapImages) {
 			image, _ = images.DescribeImage(ctx, s.Compute, s.Artifact) // the plan warns of an image that cannot be read
 		}
 		return image

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/outside"
 	"github.com/instarhq/instar/core/platform/volumedir"
@@ -31,7 +33,7 @@ type foundVolume struct {
 // takeover is the state of findOutsideData.
 type takeover struct {
 	*attempt
-	caller   *proposal
+	caller   *admission.Proposal
 	nodes    outside.Nodes
 	homes    map[string]string // by service: the node with its sources
 	needed   map[disk]int64    // bytes for the originals so far
@@ -53,7 +55,7 @@ func findOutsideData(ctx context.Context, a *attempt) error {
 		return nil
 	}
 
-	t := &takeover{attempt: a, caller: newProposal(ctx, a.Meta), needed: map[disk]int64{}}
+	t := &takeover{attempt: a, caller: admission.NewProposal(ctx, a.Meta), needed: map[disk]int64{}}
 	t.nodes, t.homes = outside.Nodes{Reader: a.r, Finder: a.engine.data}, map[string]string{}
 	for i := range a.Set.Services {
 		if err := t.findOriginals(ctx, &a.Set.Services[i]); err != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/shoptest"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/platform/volumedir"
 	"github.com/instarhq/instar/core/state"
@@ -115,14 +116,15 @@ func TestPlanAsksTheNodesForData(t *testing.T) {
 
 func TestDroppingAndDeletingNeedTheRightToEachService(t *testing.T) {
 	e, meta := served(t), core.Meta{Principal: "test", Verb: string(core.VerbServiceApply)}
-	e.serveSpec(t, "db", "n1", core.Spec{})
+	(&shoptest.Site{State: e.state}).ServeSpec(t, "db", "n1", core.Spec{})
 	ctx := identity.WithCaller(t.Context(), identity.Caller{Role: core.AccessDeployer, Services: []string{"db"}})
 
 	if _, err := e.Apply(ctx, meta, core.Set{Drops: []string{"shop"}}, nil); core.CodeOf(err) != core.CodeDenied {
 		t.Errorf("dropping: %v", err)
 	}
 	_, err := e.DeleteAll(ctx, meta, []string{"db", "shop"})
-	if core.CodeOf(err) != core.CodeDenied || isDeleting(e.state.View(), "db") {
+	db, _ := state.Services.Get(e.state.View(), "db")
+	if core.CodeOf(err) != core.CodeDenied || db.Deleting {
 		t.Errorf("deleting: %v", err)
 	}
 }

@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+	"github.com/instarhq/instar/core/deploy/secrets"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/deploy/support"
@@ -18,17 +21,17 @@ import (
 // refer to them.
 func planDeclaredSecrets(ctx context.Context, a *attempt) (err error) {
 	if !a.Derived { // again, because the view of the stage complete may have been old
-		if err := mayDeclare(ctx, a.r, &a.Set); err != nil {
+		if err := secrets.MayDeclare(ctx, a.r, &a.Set); err != nil {
 			return err
 		}
 	}
-	a.plan.Secrets, err = planSecrets(a.r, &a.Set)
+	a.plan.Secrets, err = secrets.PlanSecrets(a.r, &a.Set)
 	if err != nil {
 		return err
 	}
-	putSecrets(ctx, a.tx, &a.Set, &a.plan, a.Meta.Principal, a.engine.now())
-	planValues(a.r, a.values, a.plan.Secrets)
-	putValues(a.tx, a.values)
+	secrets.PutSecrets(ctx, a.tx, &a.Set, &a.plan, a.Meta.Principal, a.engine.now())
+	secrets.PlanValues(a.r, a.values, a.plan.Secrets)
+	secrets.PutValues(a.tx, a.values)
 	return nil
 }
 
@@ -37,12 +40,12 @@ func planDeclaredSecrets(ctx context.Context, a *attempt) (err error) {
 func planServices(_ context.Context, a *attempt) error {
 	for i := range a.Set.Services {
 		d := &a.Set.Services[i]
-		if kindOf(a.Meta) == kindApply {
-			if err := pinSecrets(a.r, d); err != nil {
+		if admission.KindOf(a.Meta) == admission.KindApply {
+			if err := secrets.PinSecrets(a.r, d); err != nil {
 				return err
 			}
 		}
-		if a.Derived && kindOf(a.Meta) != kindReturn {
+		if a.Derived && admission.KindOf(a.Meta) != admission.KindReturn {
 			planning.KeepErrorLimit(a.r, d)
 		}
 		sp, err := a.engine.planService(a.r, d)
@@ -135,7 +138,7 @@ func (e *Engine) planService(r state.Reader, declared *core.Declared) (core.Serv
 	}
 	if sp.Action != core.ActionNone {
 		sp.Warnings = slices.Concat(sp.Warnings, warnNotHeld(r, &d.Spec), support.WarnOfUnseenErrors(&d.Spec))
-		sp.Warnings = slices.Concat(sp.Warnings, warnOfLeftData(r, &d), planning.WarnOfTakenBack(r, &sp, &d.Spec))
+		sp.Warnings = slices.Concat(sp.Warnings, admission.WarnOfLeftData(r, &d), planning.WarnOfTakenBack(r, &sp, &d.Spec))
 		sp.Volumes = planning.DescribeVolumes(r, &d)
 		sp.Certificates = describeMissingCertificates(r, &d.Spec)
 	}
@@ -192,7 +195,7 @@ func (e *Engine) planSpec(r state.Reader, d *core.Declared) (core.ServicePlan, e
 		if svc.Count != d.Count {
 			sp.Action, sp.Creates = core.ActionScale, max(0, d.Count-svc.Count)
 		}
-		sp.Rollout = CurrentRollout(r, d.Name)
+		sp.Rollout = state.CurrentRollout(r, d.Name)
 		return sp, nil
 	}
 	if d.Scale != nil && d.Scale.CanBeEmpty() && d.Count == 0 { // a revision must run to be verified
@@ -233,4 +236,19 @@ func replacedInstances(r state.Reader, svc *core.Service, to, count int) (ids []
 
 func (e *Engine) diff(old, next *core.Spec) []core.Diff {
 	return spec.Diff(old, next, spec.Sensitive(e.schemas, old, next))
+}
+
+// admitPlan is the stage admit. It adds the verdicts and warnings of the rules to the plan.
+func admitPlan(ctx context.Context, a *attempt) error {
+	p := admission.NewProposal(ctx, a.Meta)
+	p.AddSet(a.Set, &a.plan)
+	p.Quiet, p.InScope, p.Prunes = a.Quiet, a.inScope, a.Prunes
+	p.Signatures, p.Environments = a.Signatures, a.joined.member
+	err := a.engine.admit(a.r, p)
+	if err != nil && (!a.onlyPlan || !admission.IsRefusal(err)) { // a plan has the verdicts of policies instead
+		return err
+	}
+	p.AddVerdicts(&a.plan)
+	a.asked = p
+	return nil
 }

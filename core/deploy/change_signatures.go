@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/compliance"
 	"github.com/instarhq/instar/core/state"
@@ -23,20 +25,16 @@ const (
 	searches = 8
 )
 
-// Signatures has the signatures that were found for the artifacts of a set, by core.BillID. For a derived artifact
-// they are those of its parent.
-type Signatures map[string]*core.Signatures
-
 // FindSignatures searches the signatures of a set's artifacts. It also does so without a policy that needs them, so
 // that a later policy can be evaluated for running services; then signatures in the store are enough.
-func (e *Engine) FindSignatures(ctx context.Context, set *core.Set) Signatures {
+func (e *Engine) FindSignatures(ctx context.Context, set *core.Set) admission.Signatures {
 	return e.searchSignatures(ctx, set, nil)
 }
 
 // searchSignatures is FindSignatures with the signatures that came with uploads.
 func (e *Engine) searchSignatures(
 	ctx context.Context, set *core.Set, sent map[core.Digest][]core.Signature,
-) Signatures {
+) admission.Signatures {
 	view := e.state.View()
 	if state.CheckLevel(view, "a signature", core.LevelApplications) != nil {
 		return nil
@@ -50,7 +48,7 @@ func (e *Engine) searchSignatures(
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	out := Signatures{}
+	out := admission.Signatures{}
 	var group sync.WaitGroup
 	places := make(chan struct{}, searches)
 	for i := range set.Services {
@@ -95,20 +93,13 @@ func (e *Engine) searchSignatures(
 	return out
 }
 
-// of returns the signatures of a service's artifact, from the search or from the store.
-func (s Signatures) of(r state.Reader, spec *core.Spec) *core.Signatures {
-	if found := s[core.BillID(spec.Compute.Driver, spec.Artifact.Origin().Digest)]; found != nil {
-		return found
-	}
-	return compliance.SignaturesOf(r, spec)
-}
-
-// put stores new signatures.
-func (s Signatures) put(tx *state.Tx, set *core.Set) {
+// putSignatures is a step of the stage write. It stores the new signatures.
+func putSignatures(_ context.Context, a *attempt) error {
+	tx, set := a.tx, &a.Set
 	for i := range set.Services {
 		spec := &set.Services[i].Spec
 		id := core.BillID(spec.Compute.Driver, spec.Artifact.Origin().Digest)
-		found := s[id]
+		found := a.Signatures[id]
 		if found == nil {
 			continue
 		}
@@ -118,4 +109,5 @@ func (s Signatures) put(tx *state.Tx, set *core.Set) {
 		}
 		state.Signatures.Put(tx, id, *found)
 	}
+	return nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/compliance"
+	"github.com/instarhq/instar/core/deploy/shoptest"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -51,7 +52,7 @@ func TestSignaturesAreLookedForAndKept(t *testing.T) {
 	o, ctx, f := served(t), t.Context(), &finder{}
 	o.drivers = f
 	meta := core.Meta{Principal: "token:ci", Verb: "service.apply"}
-	artifact := shop("new").Spec.Artifact.Digest
+	artifact := shoptest.Declare("new").Spec.Artifact.Digest
 	policy, made := signedBy(t, artifact)
 	kept := func() *core.Signatures {
 		return compliance.SignaturesOf(o.state.View(), &core.Spec{

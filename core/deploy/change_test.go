@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/shoptest"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
@@ -43,7 +44,7 @@ func TestPlanAsksTheTargetsThatCouldRunAService(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	onSecond := shop("three")
+	onSecond := shoptest.Declare("three")
 	onSecond.Spec.Constraints = []core.Constraint{
 		{Attribute: "node.name", Operator: core.ConstraintEqual, Values: []string{"n2"}},
 	}
@@ -52,11 +53,11 @@ func TestPlanAsksTheTargetsThatCouldRunAService(t *testing.T) {
 		first, second core.Code
 		refusal       string
 	}{
-		"all refuse":                {shop("three"), core.CodeInvalid, core.CodeInvalid, "not on n1"},
-		"one allows it":             {shop("three"), core.CodeInvalid, "", ""},
-		"one does not answer":       {shop("three"), core.CodeInvalid, core.CodeUnavailable, ""},
+		"all refuse":                {shoptest.Declare("three"), core.CodeInvalid, core.CodeInvalid, "not on n1"},
+		"one allows it":             {shoptest.Declare("three"), core.CodeInvalid, "", ""},
+		"one does not answer":       {shoptest.Declare("three"), core.CodeInvalid, core.CodeUnavailable, ""},
 		"the only possible refuses": {onSecond, "", core.CodeInvalid, "not on n2"},
-		"it serves already":         {shop("two"), core.CodeInvalid, core.CodeInvalid, ""},
+		"it serves already":         {shoptest.Declare("two"), core.CodeInvalid, core.CodeInvalid, ""},
 	} {
 		o.drivers = answeringNodes{answers: map[string]core.Code{"n1": c.first, "n2": c.second}}
 		c.declared.Spec = spec.Complete(&c.declared.Spec, o.schemas)
@@ -76,7 +77,7 @@ func TestPlanIsRefusedUntilARecoveryIsApproved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	next := shop("three")
+	next := shoptest.Declare("three")
 	next.Spec.Artifact.Digest = ""
 	if _, err := o.Plan(t.Context(), meta, core.Set{Services: []core.Declared{next}}); !core.IsConflict(err) {
 		t.Errorf("plan: %v", err)
@@ -105,7 +106,7 @@ func TestPlanWarnsOfErrorsThatHAProxyCannotSee(t *testing.T) {
 		"HTTP/1.1":                {"haproxy", `{"http2": false}`, limited, false},
 		"the proxy":               {"proxy", grpc, limited, false},
 	} {
-		d := shop("three")
+		d := shoptest.Declare("three")
 		d.Spec.Rollout = c.rollout
 		d.Spec.Routes = []core.RouteSpec{
 			{Name: "web", Driver: c.driver, Protocol: core.ProtocolHTTP, Config: []byte(c.config)},
@@ -122,7 +123,7 @@ func TestNoChangeLeavesTheScopeOfItsCaller(t *testing.T) {
 	e := served(t)
 	blogger := identity.Caller{Principal: "token:blog", Role: core.AccessDeployer, Services: []string{"blog"}}
 	ctx, meta := identity.WithCaller(t.Context(), blogger), core.VerbServiceApply.By(blogger.Principal, "")
-	set := core.Set{Services: []core.Declared{shop("three")}}
+	set := core.Set{Services: []core.Declared{shoptest.Declare("three")}}
 	for _, derived := range []bool{false, true} {
 		_, err := e.Submit(ctx, Change{Meta: meta, Set: set, Derived: derived})
 		if core.CodeOf(err) != core.CodeDenied {

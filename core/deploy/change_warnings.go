@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/nodesettings"
 	"github.com/instarhq/instar/core/state"
@@ -46,7 +48,7 @@ func warnNotHeld(r state.Reader, s *core.Spec) (warnings []string) {
 		return nil
 	}
 	for i := range s.Routes {
-		if route := &s.Routes[i]; !canHold(r, route.Driver) {
+		if route := &s.Routes[i]; !admission.CanHold(r, route.Driver) {
 			warnings = append(warnings,
 				fmt.Sprintf("requests of route %q fail between the end of the old instance and the start of the new "+
 					"one: the traffic driver %s cannot hold them, unlike proxy",

@@ -13,16 +13,11 @@ import (
 
 // The steps of the stage write put an admitted change into its transaction.
 
-func putSignatures(_ context.Context, a *attempt) error {
-	a.Signatures.put(a.tx, &a.Set)
-	return nil
-}
-
 // beginRollouts stores environments, configs and revisions, and begins the rollouts.
 func beginRollouts(_ context.Context, a *attempt) error {
 	w := planning.NewWriter(a.engine.now())
 	together := a.joined.begin(a.tx, w)
-	for _, i := range a.asked.order() {
+	for _, i := range a.asked.Order() {
 		d := &a.Set.Services[i]
 		start := rollout.Start{
 			Kind: core.RolloutDeploy, Reason: a.Reason, Author: a.Meta.Principal, Environment: together[d.Name],

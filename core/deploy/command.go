@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/deploy/planning"
@@ -17,7 +19,7 @@ import (
 // state.State.Update: fn may run several times, and a command with a request id is executed once.
 func (e *Engine) Update(ctx context.Context, meta core.Meta, fn func(*state.Tx) error) (core.Receipt, error) {
 	receipt, err := e.state.Update(state.WithDefaultWriter(ctx), meta, fn)
-	e.storeRefusal(ctx, meta, err)
+	e.gate.StoreRefusal(ctx, meta, err)
 	return receipt, err
 }
 
@@ -81,7 +83,7 @@ type ServiceTx struct {
 
 	engine *Engine
 	meta   core.Meta
-	asked  *proposal
+	asked  *admission.Proposal
 }
 
 // UpdateService executes a command on one service, or on each member of an ensemble, if the caller may change it. It
@@ -96,19 +98,19 @@ func (e *Engine) UpdateService(
 	update := func(tx *state.Tx, service string) (core.Applied, error) {
 		view, ok := planning.View(tx, service, tx.Seq())
 		if !ok {
-			return core.Applied{}, ErrNoService(service)
+			return core.Applied{}, state.ErrNoService(service)
 		}
-		s := &ServiceTx{Tx: tx, View: &view, engine: e, meta: meta, asked: newProposal(ctx, meta)}
+		s := &ServiceTx{Tx: tx, View: &view, engine: e, meta: meta, asked: admission.NewProposal(ctx, meta)}
 		change, err := decide(s)
-		verdicts = s.asked.verdicts
+		verdicts = s.asked.Verdicts
 		if err != nil {
 			return core.Applied{}, err
 		}
 		applied := core.Applied{Revision: change.Goal, Note: change.Note}
 		switch r := view.Rollout; {
 		case change.Note == "":
-			if s.asked.kind == kindRollback {
-				applied.Warnings = append(effectsOfRollback(tx, service, change.Goal), change.Warnings...)
+			if s.asked.Kind == admission.KindRollback {
+				applied.Warnings = append(admission.EffectsOfRollback(tx, service, change.Goal), change.Warnings...)
 			}
 			applied.Rollouts = planning.NewWriter(e.now()).Advance(tx, view, change)
 		case r != nil && !r.Phase.Done() && r.LeadsTo() == change.Goal: // nothing to do, but the caller can follow it
@@ -131,16 +133,17 @@ func (s *ServiceTx) Scale(count int) (rollout.Change, error) {
 	if count == svc.Count {
 		return rollout.Scale(*s.View, count)
 	}
-	if !s.asked.kind.isScaling() {
+	if !s.asked.Kind.IsScaling() {
 		return rollout.Change{}, core.Errorf(core.CodeInternal, "the verb of this command is not declared as scaling")
 	}
 	for _, revision := range slices.Compact([]int{svc.Active, svc.Revision}) {
-		s.asked.services = append(s.asked.services, proposed{
-			name: svc.Name, action: core.ActionScale, revision: revision, count: count, spec: s.View.Specs[revision],
+		s.asked.Services = append(s.asked.Services, admission.Proposed{
+			Name: svc.Name, Action: core.ActionScale, Revision: revision, Count: count, Spec: s.View.Specs[revision],
 		})
 	}
 	err := s.engine.admit(s.Tx, s.asked)
-	if err != nil && (!IsRefusal(err) || !s.meta.HasVerb(core.VerbServiceScaleObserve)) { // observing changes nothing
+	isOnlyObserved := admission.IsRefusal(err) && s.meta.HasVerb(core.VerbServiceScaleObserve) // that changes nothing
+	if err != nil && !isOnlyObserved {
 		return rollout.Change{}, err
 	}
 	return rollout.Scale(*s.View, count)
@@ -148,25 +151,25 @@ func (s *ServiceTx) Scale(count int) (rollout.Change, error) {
 
 // Rollback returns the change to revision to, if it is admitted; 0: it undoes the newest deploy.
 func (s *ServiceTx) Rollback(to int) (rollout.Change, error) {
-	service, by := s.View.Service.Name, &s.asked.requester
-	history := rolloutsOf(s.Tx, service)
+	service, by := s.View.Service.Name, &s.asked.Requester
+	history := admission.RolloutsOf(s.Tx, service)
 	planning.AddGoals(s.Tx, s.View, history)
 	planning.AddSpec(s.Tx, s.View, to)
 	s.View.LacksRoom = planning.LacksRoom(s.Tx, service)
-	c, err := rollout.Rollback(*s.View, to, history, by.describe("rollback"), s.engine.now())
+	c, err := rollout.Rollback(*s.View, to, history, by.Describe("rollback"), s.engine.now())
 	if err != nil {
 		return c, err
 	}
-	back := proposed{
-		name: service, action: core.ActionNone, revision: c.Goal, count: c.Service.Count, spec: s.View.Specs[c.Goal],
-		served: rollout.HasServed(history, c.Goal),
+	back := admission.Proposed{
+		Name: service, Action: core.ActionNone, Revision: c.Goal, Count: c.Service.Count, Spec: s.View.Specs[c.Goal],
+		Served: rollout.HasServed(history, c.Goal),
 	}
 	if c.Begun != nil { // otherwise it only aborts the current rollout
-		back.action = core.ActionReturn
+		back.Action = core.ActionReturn
 		if err := checkRollsBackAlone(s.Tx, service); err != nil {
 			return c, err
 		}
 	}
-	s.asked.kind, s.asked.services, s.asked.ends = kindRollback, []proposed{back}, []string{service}
+	s.asked.Kind, s.asked.Services, s.asked.Ends = admission.KindRollback, []admission.Proposed{back}, []string{service}
 	return c, s.engine.admit(s.Tx, s.asked)
 }

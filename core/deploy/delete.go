@@ -2,9 +2,9 @@ package deploy
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
+
+	"github.com/instarhq/instar/core/deploy/admission"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
@@ -31,10 +31,10 @@ func (e *Engine) DeleteAll(ctx context.Context, meta core.Meta, services []strin
 	receipt, err := e.Update(ctx, meta, func(tx *state.Tx) error {
 		for _, service := range services {
 			if state.Services.Seq(tx, service) == 0 {
-				return ErrNoService(service)
+				return state.ErrNoService(service)
 			}
 		}
-		warnings = EffectsOfDelete(tx, services...)
+		warnings = admission.EffectsOfDelete(tx, services...)
 		return e.DeleteIn(ctx, tx, services...)
 	})
 	return core.Applied{Receipt: receipt, Warnings: warnings}, err
@@ -43,7 +43,9 @@ func (e *Engine) DeleteAll(ctx context.Context, meta core.Meta, services []strin
 // DeleteIn deletes services in the transaction of a command, if that is admitted. It is the only way to delete one.
 // After a refusal it has written nothing.
 func (e *Engine) DeleteIn(ctx context.Context, tx *state.Tx, services ...string) error {
-	asked := &proposal{kind: kindDelete, requester: requesterOf(ctx, core.Meta{}), deletes: services, ends: services}
+	asked := &admission.Proposal{
+		Kind: admission.KindDelete, Requester: admission.RequesterOf(ctx, core.Meta{}), Deletes: services, Ends: services,
+	}
 	if err := e.admit(tx, asked); err != nil {
 		return err
 	}
@@ -59,7 +61,7 @@ func (e *Engine) DeleteIn(ctx context.Context, tx *state.Tx, services ...string)
 
 // leaveEnvironment removes a deleted service from its environment. An environment without services is removed.
 func leaveEnvironment(tx *state.Tx, service string) {
-	revokeInherited(tx, service)
+	admission.RevokeInherited(tx, service)
 	isDeleted := func(s string) bool { return s == service }
 	for name, is := range state.Environments.All(tx) {
 		if !slices.Contains(is.AllServices(), service) {
@@ -104,18 +106,4 @@ func setDropped(tx *state.Tx, service string, isDropped bool) {
 		svc.Dropped = isDropped
 		state.Services.Put(tx, service, svc)
 	}
-}
-
-// hintAtDeletion says how to delete services on which another one depends. The hint names all that must go with them.
-func hintAtDeletion(r state.Reader, deletes []string, other, what string) string {
-	all := slices.Clone(deletes)
-	for i := 0; i < len(all); i++ { // the list grows
-		for _, user := range slices.Concat(planning.Callers(r, all[i]), state.Borrowers(r, all[i], state.AnyVolume)) {
-			if !slices.Contains(all, user) && !isDeleting(r, user) {
-				all = append(all, user)
-			}
-		}
-	}
-	return fmt.Sprintf("apply service %q without that %s, or delete them together: `instar service delete %s`",
-		other, what, strings.Join(all, " "))
 }

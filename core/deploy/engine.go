@@ -8,8 +8,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+	"github.com/instarhq/instar/core/deploy/copies"
+	"github.com/instarhq/instar/core/deploy/rebalance"
+	"github.com/instarhq/instar/core/deploy/secrets"
+
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy/compliance"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
 )
@@ -24,12 +28,6 @@ type Drivers interface {
 	CheckWorkload(ctx context.Context, node, service string, spec *core.Spec) error
 }
 
-// Sealer encrypts and decrypts values of secrets. The log has only the encrypted values, and never the keys.
-type Sealer interface {
-	Seal(ctx context.Context, value *core.SecretValue, data []byte) error
-	Open(ctx context.Context, value *core.SecretValue) ([]byte, error)
-}
-
 // Config configures an Engine. All fields are required.
 type Config struct {
 	State   *state.State
@@ -37,7 +35,7 @@ type Config struct {
 	Drivers Drivers
 	Uploads Uploads    // nil: uploads are refused
 	Data    DataFinder // nil: no node is asked about sources and originals
-	Secrets Sealer
+	Secrets secrets.Sealer
 	Now     func() time.Time
 	// CheckAddress is needed only on members of a cluster.
 	CheckAddress AddressChecker
@@ -45,37 +43,49 @@ type Config struct {
 
 // Engine executes commands on the leader. It is safe for concurrent use.
 type Engine struct {
-	state     *state.State
-	dataDir   string
-	drivers   Drivers
-	uploads   Uploads
-	data      DataFinder
-	sealer    Sealer
-	now       func() time.Time
-	schemas   spec.Schemas
-	rules     []rule
-	evaluator compliance.Evaluator
+	// These make their changes through the engine.
+	*secrets.Manager
+	*copies.Maker
+	*rebalance.Balancer
+
+	state   *state.State
+	gate    *admission.Gate
+	admit   func(state.Reader, *admission.Proposal) error // that of the gate; a test replaces it
+	drivers Drivers
+	uploads Uploads
+	data    DataFinder
+	now     func() time.Time
+	schemas spec.Schemas
 
 	checkAddress AddressChecker
 }
 
 // New makes an Engine.
 func New(config Config) *Engine {
-	return &Engine{
-		state: config.State, dataDir: config.DataDir, drivers: config.Drivers, sealer: config.Secrets, now: config.Now,
-		uploads: config.Uploads, data: config.Data,
-		schemas: published{config.State}, rules: rules, checkAddress: config.CheckAddress,
+	e := &Engine{
+		state: config.State, drivers: config.Drivers, now: config.Now, uploads: config.Uploads, data: config.Data,
+		schemas: published{config.State}, checkAddress: config.CheckAddress,
+		gate: admission.NewGate(config.State, config.DataDir, config.Now),
 	}
+	e.admit = e.gate.Admit
+	e.Manager = secrets.NewManager(config.State, e, config.Secrets, config.Now)
+	e.Maker = copies.NewMaker(config.State, e, config.Now)
+	e.Balancer = rebalance.NewBalancer(config.State, e)
+	return e
+}
+
+// Authorize refuses a declared set that the caller in ctx may not apply (I12).
+func (e *Engine) Authorize(ctx context.Context, set core.Set) error {
+	return e.gate.Authorize(ctx, set)
+}
+
+// AdmitRepeat checks whether policies allow to roll out a service again unchanged.
+func (e *Engine) AdmitRepeat(ctx context.Context, r state.Reader, meta core.Meta, service string) error {
+	return e.gate.AdmitRepeat(ctx, r, meta, service)
 }
 
 // Schemas returns the schemas with which sets are checked.
 func (e *Engine) Schemas() spec.Schemas { return e.schemas }
-
-// ErrNoService is the error for a service that does not exist.
-func ErrNoService(name string) error {
-	return core.Errorf(core.CodeNotFound, "no service named %q", name).
-		WithObject(core.KindService, name).WithHint("`instar service list` lists the services")
-}
 
 // published reads driver descriptions from the store.
 type published struct{ state *state.State }

@@ -2,8 +2,9 @@ package deploy
 
 import (
 	"context"
-	"slices"
-	"strings"
+
+	"github.com/instarhq/instar/core/deploy/admission"
+	"github.com/instarhq/instar/core/deploy/copies"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/identity"
@@ -18,13 +19,13 @@ func (e *Engine) RemoveEnvironment(
 	applied, err := e.Execute(ctx, meta, func(tx *state.Tx) (core.Applied, error) {
 		is, exists := state.Environments.Get(tx, name)
 		if !exists {
-			return core.Applied{}, errNoEnvironment(name)
+			return core.Applied{}, state.ErrNoEnvironment(name)
 		}
 		if err := checkRemovable(ctx, tx, &is, services); err != nil {
 			return core.Applied{}, err
 		}
 		if services {
-			warnings := EffectsOfDelete(tx, is.AllServices()...)
+			warnings := admission.EffectsOfDelete(tx, is.AllServices()...)
 			return core.Applied{Warnings: warnings}, e.DeleteEnvironmentIn(ctx, tx, &is)
 		}
 		state.Environments.Delete(tx, name)
@@ -40,24 +41,9 @@ func (e *Engine) DeleteEnvironmentIn(ctx context.Context, tx *state.Tx, is *core
 	}
 	state.Environments.Delete(tx, is.Name)
 	if is.CopyOf != "" {
-		removeVolumesOfCopy(tx, is, e.now().UTC().Round(0))
-		revokeSecretsOfCopy(tx, is)
+		copies.CleanUp(tx, is, e.now().UTC().Round(0))
 	}
 	return nil
-}
-
-// revokeSecretsOfCopy removes the access of a copy to secrets, so that later services with the same names do not get
-// it. The secrets that were set for the copy alone stay: the next copy with its name uses them.
-func revokeSecretsOfCopy(tx *state.Tx, is *core.Environment) {
-	isMember := func(service string) bool { return slices.Contains(is.AllServices(), service) }
-	for name, secret := range state.Secrets.All(tx) {
-		others := slices.DeleteFunc(slices.Clone(secret.Services), isMember)
-		isOwn := len(others) == 0 && strings.HasPrefix(name, is.Name+"-")
-		if len(others) < len(secret.Services) && !isOwn {
-			secret.Services = others
-			state.Secrets.Put(tx, name, secret)
-		}
-	}
 }
 
 // checkRemovable refuses to remove an environment, alone or with its services.
@@ -66,7 +52,7 @@ func checkRemovable(ctx context.Context, r state.Reader, is *core.Environment, s
 	all := map[string]bool{}
 	for _, service := range is.AllServices() {
 		all[service] = true
-		if err := mayDetach(r, identity.CallerOf(ctx), service); err != nil && !services {
+		if err := admission.MayDetach(r, identity.CallerOf(ctx), service); err != nil && !services {
 			return err
 		}
 	}
@@ -74,7 +60,7 @@ func checkRemovable(ctx context.Context, r state.Reader, is *core.Environment, s
 		return err
 	}
 	for _, service := range is.Services {
-		if id := CurrentRollout(r, service); id != "" && !services {
+		if id := state.CurrentRollout(r, service); id != "" && !services {
 			return core.Errorf(core.CodeConflict, "environment %q cannot be removed now: rollout %s is in progress", name, id).
 				WithObject(core.KindEnvironment, name).WithHint("wait until it has ended: instar rollout watch %s", id)
 		}

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/deploy/planning"
@@ -35,9 +37,9 @@ func newestDeploy(r state.Reader, is *core.Environment) (deploys []core.Rollout)
 func (e *Engine) RollbackEnvironment(ctx context.Context, meta core.Meta, name string) (core.Applied, error) {
 	var verdicts []core.PolicyVerdict
 	applied, err := e.Execute(ctx, meta, func(tx *state.Tx) (core.Applied, error) {
-		asked := &proposal{kind: kindRollback, requester: requesterOf(ctx, meta)}
+		asked := &admission.Proposal{Kind: admission.KindRollback, Requester: admission.RequesterOf(ctx, meta)}
 		applied, err := e.rollBackTogether(ctx, tx, name, asked)
-		verdicts = asked.verdicts
+		verdicts = asked.Verdicts
 		return applied, err
 	})
 	applied.Policies, applied.Revision = verdicts, 0
@@ -46,27 +48,27 @@ func (e *Engine) RollbackEnvironment(ctx context.Context, meta core.Meta, name s
 
 // rollBackTogether is the transaction of RollbackEnvironment.
 func (e *Engine) rollBackTogether(
-	ctx context.Context, tx *state.Tx, name string, asked *proposal,
+	ctx context.Context, tx *state.Tx, name string, asked *admission.Proposal,
 ) (applied core.Applied, err error) {
 	is, exists := state.Environments.Get(tx, name)
 	if !exists {
-		return applied, errNoEnvironment(name)
+		return applied, state.ErrNoEnvironment(name)
 	}
 
 	effects := map[string][]string{} // by service, from the state before the rollback
 	for _, deploy := range newestDeploy(tx, &is) {
-		effects[deploy.Service] = effectsOfRollback(tx, deploy.Service, deploy.From)
+		effects[deploy.Service] = admission.EffectsOfRollback(tx, deploy.Service, deploy.From)
 	}
 
 	w := planning.NewWriter(e.now())
-	back, err := changeBack(tx, w, &is, asked.requester.describe("rollback"), asked)
+	back, err := changeBack(tx, w, &is, asked.Requester.Describe("rollback"), asked)
 	if err != nil {
 		return applied, err
 	}
 	if len(back) == 0 {
 		applied.Note = fmt.Sprintf("the newest deploy of environment %s is undone already, or there was none", name)
 		for _, service := range is.Services {
-			if id := CurrentRollout(tx, service); id != "" {
+			if id := state.CurrentRollout(tx, service); id != "" {
 				applied.Rollouts = append(applied.Rollouts, id)
 			}
 		}
@@ -91,7 +93,7 @@ func (e *Engine) rollBackTogether(
 // changeBack aborts the newest deploy of an environment, or begins rollouts to the revisions that it has replaced. It
 // returns the services that change, and adds them to the proposal.
 func changeBack(
-	tx *state.Tx, w *planning.Writer, is *core.Environment, reason string, asked *proposal,
+	tx *state.Tx, w *planning.Writer, is *core.Environment, reason string, asked *admission.Proposal,
 ) (map[string]bool, error) {
 	back, begun := map[string]bool{}, false
 	for _, deploy := range newestDeploy(tx, is) {
@@ -121,9 +123,9 @@ func changeBack(
 		if change.Note != "" {
 			continue
 		}
-		asked.services = append(asked.services, proposed{
-			name: deploy.Service, action: action, revision: deploy.From, count: view.Service.Count,
-			spec: view.Specs[deploy.From], served: true,
+		asked.Services = append(asked.Services, admission.Proposed{
+			Name: deploy.Service, Action: action, Revision: deploy.From, Count: view.Service.Count,
+			Spec: view.Specs[deploy.From], Served: true,
 		})
 		w.Advance(tx, view, change)
 		back[deploy.Service] = true

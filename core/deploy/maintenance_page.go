@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/deploy/planning"
@@ -23,7 +25,7 @@ func (e *Engine) SetMaintenance(ctx context.Context, meta core.Meta, service str
 		view, exists := planning.View(tx, service, tx.Seq())
 		switch {
 		case !exists:
-			return applied, ErrNoService(service)
+			return applied, state.ErrNoService(service)
 		case view.Service.Maintenance == on:
 			return applied, nil
 		case on:
@@ -46,7 +48,7 @@ func checkMaintenancePage(r state.Reader, svc *core.Service) error {
 		return err
 	}
 	var routes []core.RouteSpec
-	for _, number := range revisionsInUse(r, svc, false) {
+	for _, number := range admission.RevisionsInUse(r, svc, false) {
 		revision, _ := state.Revisions.Get(r, core.RevisionID(svc.Name, number))
 		routes = append(routes, revision.Spec.Routes...)
 	}
@@ -54,5 +56,5 @@ func checkMaintenancePage(r state.Reader, svc *core.Service) error {
 		return core.Errorf(core.CodeInvalid, "service %q has no http route that could show a maintenance page", svc.Name).
 			WithObject(core.KindService, svc.Name).WithHint("to stop it: instar service scale %s 0", svc.Name)
 	}
-	return checkRouteNeeds(r, routes, true)
+	return admission.CheckRouteNeeds(r, routes, true)
 }

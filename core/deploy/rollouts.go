@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/decide/undo"
@@ -28,7 +30,7 @@ func (e *Engine) Abort(ctx context.Context, meta core.Meta, id string) (core.App
 			return rollout.Change{}, core.Errorf(core.CodeConflict, "rollout %s has already ended: %s", id, r.Phase).
 				WithObject(core.KindRollout, id).WithHint("%s", undo.Advice(&r, &s.View.Service))
 		}
-		s.asked.kind, s.asked.ends = kindRollback, []string{service}
+		s.asked.Kind, s.asked.Ends = admission.KindRollback, []string{service}
 		if err := e.admit(s.Tx, s.asked); err != nil {
 			return rollout.Change{}, err
 		}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/deploy/planning"
@@ -23,8 +25,8 @@ func (e *Engine) Apply(
 	ctx context.Context, meta core.Meta, set core.Set, expect map[string]uint64,
 ) (core.Applied, error) {
 	reason := "apply"
-	if by := requesterOf(ctx, meta); by.reason != "" {
-		reason = by.describe(reason)
+	if by := admission.RequesterOf(ctx, meta); by.Reason != "" {
+		reason = by.Describe(reason)
 	}
 	return e.Submit(ctx, Change{Meta: meta, Set: set, Reason: reason, Expect: expect})
 }
@@ -101,7 +103,7 @@ func (e *Engine) Restart(ctx context.Context, meta core.Meta, service string) (c
 		if s.View.Service.Deleting {
 			return refused("it is being deleted", "apply it again when it is deleted")
 		}
-		if id := CurrentRollout(s.Tx, s.View.Service.Name); id != "" {
+		if id := state.CurrentRollout(s.Tx, s.View.Service.Name); id != "" {
 			return refused(fmt.Sprintf("rollout %s is in progress, which creates new instances anyway", id),
 				fmt.Sprintf("follow it with `instar rollout watch %s`", id))
 		}

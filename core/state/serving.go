@@ -52,3 +52,12 @@ func readServing(r Reader, svc *core.Service) (out Serving) {
 	}
 	return out
 }
+
+// CurrentRollout returns the id of a service's rollout in progress; empty: there is none.
+func CurrentRollout(r Reader, service string) string {
+	svc, _ := Services.Get(r, service)
+	if newest, ok := Rollouts.Get(r, core.RolloutID(service, svc.Rollouts)); ok && !newest.Phase.Done() {
+		return newest.ID()
+	}
+	return ""
+}

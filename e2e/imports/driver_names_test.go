@@ -46,7 +46,7 @@ var namedDrivers = map[string]map[string]int{
 		"node/hostcheck/targets.go": 9, "observe/hosts/machine.go": 1,
 	},
 	"the wording of a warning about one backend": {
-		"deploy/support/unseen_errors.go": 1, "deploy/secrets_users.go": 1, "policy/signatures.go": 1,
+		"deploy/support/unseen_errors.go": 1, "deploy/secrets/users.go": 1, "policy/signatures.go": 1,
 		"deploy/planning/images.go": 1,
 	},
 	"the word names the socket of libvirtd": {"daemon/sandboxed/hypervisor.go": 1},

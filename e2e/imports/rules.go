@@ -41,7 +41,8 @@ var (
 	harnesses = []string{
 		"core/coretest", "core/daemon/apitest", "core/platform/scanner/scannertest/...",
 		"core/platform/identity/sso/ssotest", "core/platform/git/gittest", "cmd/clitest", "sdk/sdktest/...",
-		"plugins/compute/docker/dockertest", "core/deploy/deploytest", "core/state/loop/looptest",
+		"plugins/compute/docker/dockertest", "core/deploy/deploytest", "core/deploy/shoptest",
+		"core/state/loop/looptest",
 		"core/platform/volumedir/volumedirtest",
 	}
 )
@@ -80,6 +81,13 @@ var wingRules = []Rule{
 		Of:     []string{"core/deploy/..."},
 		Ban:    []string{"core/node/...", "core/platform/driverhost"},
 		Reason: "the leader calls no driver: it writes the desired state, and the agent of each node acts",
+	},
+	{
+		Of: []string{
+			"core/deploy/admission", "core/deploy/copies", "core/deploy/rebalance", "core/deploy/secrets",
+		},
+		Ban:    []string{"core/deploy"},
+		Reason: "the engine uses these packages; each declares what it needs of the engine as an interface",
 	},
 	{
 		Of:     engineLoops,

@@ -7,8 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/feature/backup/checkpoint"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
@@ -61,7 +62,7 @@ func TestCopyOutlivesItsEndWhileItIsCalled(t *testing.T) {
 			is, _ := state.Environments.Get(v, "review")
 			return time.Since(is.Until) > time.Second
 		})
-		if risks := deploy.CopyRisks(w.state.View(), time.Now()); !slices.ContainsFunc(risks, func(r core.Risk) bool {
+		if risks := admission.CopyRisks(w.state.View(), time.Now()); !slices.ContainsFunc(risks, func(r core.Risk) bool {
 			return strings.Contains(r.Message, `service "tester" uses the address of service "review-api"`)
 		}) {
 			t.Errorf("the risks do not say why the copy stays: %+v", risks)

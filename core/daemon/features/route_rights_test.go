@@ -7,8 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
 )
@@ -69,7 +70,7 @@ func TestOverlappingRouteGoesOnButDoesNotComeBack(t *testing.T) {
 		w.rest("blog", 1, 1)
 		risk := func(want core.Severity) {
 			t.Helper()
-			risks := deploy.RouteRisks(w.state.View(), time.Now())
+			risks := admission.RouteRisks(w.state.View(), time.Now())
 			if len(risks) != 1 || risks[0].Severity != want ||
 				!strings.Contains(risks[0].Message, "blog gets the requests for shop.example/login") {
 				t.Errorf("the risks are %+v, want a %s", risks, want)

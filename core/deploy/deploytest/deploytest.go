@@ -38,10 +38,10 @@ type noKeys struct{}
 
 var errNoKeys = core.Errorf(core.CodeUnsupported, "this test has no keys for secrets")
 
-// Seal implements deploy.Sealer.
+// Seal implements secrets.Sealer.
 func (noKeys) Seal(context.Context, *core.SecretValue, []byte) error { return errNoKeys }
 
-// Open implements deploy.Sealer.
+// Open implements secrets.Sealer.
 func (noKeys) Open(context.Context, *core.SecretValue) ([]byte, error) { return nil, errNoKeys }
 
 // Voters returns the voters of a cluster without Raft: all members with that role.

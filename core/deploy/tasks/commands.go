@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/planning"
@@ -41,7 +43,7 @@ func (c *Commands) RunTask(ctx context.Context, meta core.Meta, service, task st
 		}
 		svc, ok := state.Services.Get(tx, state.ServicesNamed(tx, service)[0])
 		if !ok {
-			return deploy.ErrNoService(service)
+			return state.ErrNoService(service)
 		}
 		rev, ok := state.Revisions.Get(tx, core.RevisionID(svc.Name, svc.Active))
 		if !ok || svc.Deleting {
@@ -58,7 +60,7 @@ func (c *Commands) RunTask(ctx context.Context, meta core.Meta, service, task st
 			return core.Errorf(core.CodeInvalid, "task %q runs in each instance of %s when that stops, and at no other time",
 				task, service).WithHint("to try it, replace the instances: instar service restart %s", service)
 		}
-		if err := deploy.CheckTaskOfCopy(tx, service, &rev.Spec, task); err != nil {
+		if err := admission.CheckTaskOfCopy(tx, service, &rev.Spec, task); err != nil {
 			return err
 		}
 		for _, other := range state.RunsOfTask(tx, state.TaskOwner(tx, service, task), task) {
@@ -149,7 +151,7 @@ func (c *Commands) OpenSession(
 	_, err := c.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		svc, ok := state.Services.Get(tx, service)
 		if !ok {
-			return deploy.ErrNoService(service)
+			return state.ErrNoService(service)
 		}
 		rev, ok := state.Revisions.Get(tx, core.RevisionID(service, svc.Active))
 		switch {
@@ -158,13 +160,13 @@ func (c *Commands) OpenSession(
 				WithObject(core.KindService, service)
 		case len(command) == 0 || command[0] == "":
 			return core.Errorf(core.CodeInvalid, "a session needs a command").WithHint("instar run %s -- sh", service)
-		case !deploy.DriverCan(tx, rev.Spec.Compute.Driver, sdk.CapTerminal) ||
-			!deploy.DriverCan(tx, rev.Spec.Compute.Driver, sdk.CapCommand):
+		case !admission.DriverCan(tx, rev.Spec.Compute.Driver, sdk.CapTerminal) ||
+			!admission.DriverCan(tx, rev.Spec.Compute.Driver, sdk.CapCommand):
 			return core.Errorf(core.CodeUnsupported, "the compute driver %s of service %q does not support terminals",
 				rev.Spec.Compute.Driver, service).
 				WithObject(core.KindService, service)
 		}
-		if err := deploy.CheckTaskOfCopy(tx, service, &rev.Spec, core.SessionTask); err != nil {
+		if err := admission.CheckTaskOfCopy(tx, service, &rev.Spec, core.SessionTask); err != nil {
 			return err
 		}
 		run := core.TaskRun{
@@ -173,7 +175,7 @@ func (c *Commands) OpenSession(
 			Command: command, Timeout: core.Duration(maxSession), State: core.TaskWaiting, Created: c.Now().UTC().Round(0),
 		}
 		run.Pipes = session.Pipes && state.HasLevel(tx, core.LevelOutcomes) &&
-			deploy.DriverCan(tx, rev.Spec.Compute.Driver, sdk.CapPipes)
+			admission.DriverCan(tx, rev.Spec.Compute.Driver, sdk.CapPipes)
 		if session.Volumes {
 			if err := reserveVolumes(tx, &svc, &run); err != nil {
 				return err
@@ -244,7 +246,7 @@ func (c *Commands) updateTask(
 
 		home := state.TaskHome(tx, service, task)
 		if svc, exists := state.Services.Get(tx, home); !exists || svc.Deleting {
-			return deploy.ErrNoService(service)
+			return state.ErrNoService(service)
 		}
 		t, _ = state.Tasks.Get(tx, core.TaskID(home, task))
 		t.Format, t.Service, t.Name = core.Format, home, task

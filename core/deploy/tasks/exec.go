@@ -5,8 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
@@ -35,12 +36,12 @@ func (c *Commands) OpenExec(
 		if err != nil {
 			return err
 		}
-		if !deploy.DriverCan(tx, inst.Driver, sdk.CapExec) {
+		if !admission.DriverCan(tx, inst.Driver, sdk.CapExec) {
 			return core.Errorf(core.CodeUnsupported, "the compute driver %s runs no commands in serving instances", inst.Driver).
 				WithObject(core.KindService, service).WithHint("use a new instance: instar run %s -- COMMAND", service)
 		}
 		rev, _ := state.Revisions.Get(tx, core.RevisionID(service, inst.Revision))
-		if err := deploy.CheckTaskOfCopy(tx, service, &rev.Spec, core.SessionTask); err != nil {
+		if err := admission.CheckTaskOfCopy(tx, service, &rev.Spec, core.SessionTask); err != nil {
 			return err
 		}
 
@@ -65,7 +66,7 @@ func (c *Commands) OpenExec(
 func chooseInstance(r state.Reader, service, named string) (chosen core.Instance, _ error) {
 	svc, ok := state.Services.Get(r, service)
 	if !ok || svc.Deleting {
-		return chosen, deploy.ErrNoService(service)
+		return chosen, state.ErrNoService(service)
 	}
 
 	for _, inst := range planning.Instances(r, service, svc.Count) {

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/english"
 )
@@ -27,7 +26,7 @@ func (c *Commands) OpenForward(ctx context.Context, meta core.Meta, service, via
 		}
 		svc, exists := state.Services.Get(tx, service)
 		if !exists || svc.Deleting {
-			return deploy.ErrNoService(service)
+			return state.ErrNoService(service)
 		}
 
 		rev, _ := state.Revisions.Get(tx, core.RevisionID(service, cmp.Or(svc.Active, svc.Revision)))

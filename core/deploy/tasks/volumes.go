@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -59,7 +58,7 @@ func reserveVolumes(tx *state.Tx, svc *core.Service, run *core.TaskRun) error {
 			return refuse("the service is not stopped").WithHint("stop it first: %s", stopCommand(tx, svc.Name))
 		}
 	}
-	if id := deploy.CurrentRollout(tx, svc.Name); id != "" {
+	if id := state.CurrentRollout(tx, svc.Name); id != "" {
 		return refuse("rollout "+id+" is under way").WithHint("follow it with `instar rollout watch %s`", id)
 	}
 	if state.HasVolumeJob(tx, svc.Name) {

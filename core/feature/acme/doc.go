@@ -6,5 +6,5 @@
 //   - commands.go and routes.go let operators list certificates, and renew one at once.
 //
 // The agents read new certificates from the state: a renewal needs neither a rollout nor a new generation of the route.
-// core/deploy/admission_drivers.go refuses a route whose driver cannot use them.
+// core/deploy/admission/drivers.go refuses a route whose driver cannot use them.
 package acme

@@ -5,9 +5,10 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
-	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
 )
@@ -58,7 +59,7 @@ func (f *Feature) compareCommit(r state.Reader, source *core.Source, set core.Se
 	}
 	c.changed.Services = slices.DeleteFunc(set.Services, func(d core.Declared) bool { return !services[d.Name] })
 	c.changed.Configs = slices.DeleteFunc(set.Configs, func(config core.Config) bool {
-		return !deploy.IsMounted(c.changed.Services, config.Name)
+		return !admission.IsMounted(c.changed.Services, config.Name)
 	})
 	c.changed.Secrets = slices.DeleteFunc(set.Secrets, func(d core.DeclaredSecret) bool { return !secrets[d.Name] })
 	c.changed.Environments = slices.DeleteFunc(set.Environments,

@@ -118,7 +118,7 @@ func (f *Feature) advanceCommit(
 // are still in progress.
 func commitRollouts(r state.Reader, plan *core.Plan, before *core.AppliedCommit) (ids []string) {
 	for i := range plan.Services {
-		if id := deploy.CurrentRollout(r, plan.Services[i].Service); id != "" {
+		if id := state.CurrentRollout(r, plan.Services[i].Service); id != "" {
 			ids = append(ids, id)
 		}
 	}

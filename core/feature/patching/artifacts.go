@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/patch"
 	"github.com/instarhq/instar/core/deploy"
@@ -23,7 +25,7 @@ func asReader(ctx context.Context, r core.SourceReader) context.Context {
 }
 
 // signaturesOf searches the signatures of an artifact that a revision will run.
-func (f *Feature) signaturesOf(ctx context.Context, rev *core.Revision, next core.Artifact) deploy.Signatures {
+func (f *Feature) signaturesOf(ctx context.Context, rev *core.Revision, next core.Artifact) admission.Signatures {
 	declared := core.Declared{Name: rev.Service, Spec: rev.Spec}
 	declared.Spec.Artifact = next
 	return f.Engine.FindSignatures(ctx, &core.Set{Services: []core.Declared{declared}})
@@ -34,7 +36,7 @@ func servingRevision(r state.Reader, service string) (core.Revision, error) {
 	svc, exists := state.Services.Get(r, service)
 	switch {
 	case !exists:
-		return core.Revision{}, deploy.ErrNoService(service)
+		return core.Revision{}, state.ErrNoService(service)
 	case svc.Deleting, svc.Active == 0, svc.Active != svc.Revision:
 		return core.Revision{}, core.Errorf(core.CodeConflict, "service %q is being changed", service).
 			WithObject(core.KindService, service)
@@ -91,7 +93,7 @@ func (f *Feature) newestVersion(ctx context.Context, rev *core.Revision, follow 
 
 // replaceArtifact rolls out a revision again with another artifact and no other change. It returns the rollout.
 func (f *Feature) replaceArtifact(
-	ctx context.Context, tx *state.Tx, meta core.Meta, rev *core.Revision, next core.Artifact, found deploy.Signatures,
+	ctx context.Context, tx *state.Tx, meta core.Meta, rev *core.Revision, next core.Artifact, found admission.Signatures,
 ) (string, error) {
 	now, err := servingRevision(tx, rev.Service)
 	if err != nil {

@@ -6,9 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/patch"
-	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
 )
@@ -56,7 +57,7 @@ func (f *Feature) Run(ctx context.Context, meta core.Meta, id string, options co
 				WithHint("plan a new one: `instar patch plan`")
 		}
 		for i := range p.Steps {
-			if err := deploy.CheckMayPatch(tx, identity.CallerOf(ctx), p.Steps[i].Service); err != nil {
+			if err := admission.CheckMayPatch(tx, identity.CallerOf(ctx), p.Steps[i].Service); err != nil {
 				return err
 			}
 		}

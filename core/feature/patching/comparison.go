@@ -4,8 +4,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/vulnerabilities"
@@ -50,7 +51,7 @@ func (f *Feature) awaitedFor(ctx context.Context, r state.Reader, request *core.
 
 	for _, name := range servicesOf(r, request) {
 		rev, err := replaceable(r, name)
-		if err == nil && deploy.CheckMayPatch(r, identity.CallerOf(ctx), name) == nil && f.isBeingScanned(r, &rev) {
+		if err == nil && admission.CheckMayPatch(r, identity.CallerOf(ctx), name) == nil && f.isBeingScanned(r, &rev) {
 			return "the scan of service " + name
 		}
 	}

@@ -4,8 +4,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
 )
@@ -47,7 +48,7 @@ func isUnready(r state.Reader, service string) bool {
 // primary goes last, and hands over only once in each max_age.
 func instancesOfOthers(r state.Reader, service string) (ids []string) {
 	for _, m := range state.EnsembleMembers(r, state.EnsembleOf(r, service)) {
-		isSettled := m.Instance.Reason == "" && deploy.CurrentRollout(r, m.Service) == ""
+		isSettled := m.Instance.Reason == "" && state.CurrentRollout(r, m.Service) == ""
 		if m.Service != service && m.Ready && isSettled {
 			ids = append(ids, m.Instance.ID)
 		}
@@ -57,7 +58,7 @@ func instancesOfOthers(r state.Reader, service string) (ids []string) {
 
 // renewOthers gives the newer artifact of a member to the other members that have the same old one.
 func (f *Feature) renewOthers(
-	ctx context.Context, tx *state.Tx, meta core.Meta, old *core.Revision, next core.Artifact, found deploy.Signatures,
+	ctx context.Context, tx *state.Tx, meta core.Meta, old *core.Revision, next core.Artifact, found admission.Signatures,
 ) error {
 	for _, member := range old.Spec.Ensemble.Members() {
 		if member == old.Service {

@@ -8,12 +8,14 @@ import (
 	"sync"
 	"time"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+	"github.com/instarhq/instar/core/deploy/rebalance"
+
 	"github.com/google/uuid"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/patch"
 	"github.com/instarhq/instar/core/decide/undo"
-	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/compliance"
 	"github.com/instarhq/instar/core/deploy/ensembles"
 	"github.com/instarhq/instar/core/deploy/planning"
@@ -106,7 +108,7 @@ func (f *Feature) findAffected(
 	names := servicesOf(r, request)
 	var out []core.Revision
 	for _, name := range names {
-		if err := deploy.CheckMayPatch(r, identity.CallerOf(ctx), name); err != nil {
+		if err := admission.CheckMayPatch(r, identity.CallerOf(ctx), name); err != nil {
 			return nil, err
 		}
 		rev, err := replaceable(r, name)
@@ -216,7 +218,7 @@ func (f *Feature) situations(r state.Reader) func(*core.PatchStep) patch.Situati
 			out.Serves = serving.Spec.Artifact.Digest
 		}
 		if svc, exists := state.Services.Get(r, s.Service); exists {
-			out.Busy = deploy.ReasonNotToMove(r, &svc)
+			out.Busy = rebalance.ReasonNotToMove(r, &svc)
 			if out.Serves == "" && out.Busy != "" && svc.Active == s.Revision {
 				out.Serves = s.From.Digest // the rollout may still be rolled back
 			}
@@ -285,11 +287,11 @@ func (f *Feature) advanceServices(ctx context.Context, id string) (wake time.Tim
 // registries.
 func (f *Feature) signaturesFor(
 	ctx context.Context, id string, situations func(*core.PatchStep) patch.Situation,
-) deploy.Signatures {
+) admission.Signatures {
 	view := f.State.View()
 	p, _ := state.Patches.Get(view, id)
 	next, begin, _ := patch.Advance(p, situations, f.Now())
-	all := deploy.Signatures{}
+	all := admission.Signatures{}
 	for _, i := range begin {
 		s := &next.Steps[i]
 		if rev, ok := state.Revisions.Get(view, core.RevisionID(s.Service, s.Revision)); ok {
@@ -301,7 +303,7 @@ func (f *Feature) signaturesFor(
 
 // beginStep rolls out a replacement. If a policy refuses it, the step waits and is tried again.
 func (f *Feature) beginStep(
-	ctx context.Context, tx *state.Tx, p *core.Patch, s *core.PatchStep, found deploy.Signatures,
+	ctx context.Context, tx *state.Tx, p *core.Patch, s *core.PatchStep, found admission.Signatures,
 ) error {
 	rev, err := state.Revisions.Find(tx, core.RevisionID(s.Service, s.Revision))
 	if err != nil {
@@ -320,7 +322,7 @@ func (f *Feature) beginStep(
 	}
 	rollout, err := f.replaceArtifact(ctx, tx, core.VerbPatchRollOut.By(patch.Principal, reason), &rev, s.To, found)
 	switch {
-	case deploy.IsRefusal(err), core.CodeOf(err) == core.CodeConflict:
+	case admission.IsRefusal(err), core.CodeOf(err) == core.CodeConflict:
 		s.Wave, s.Note = 0, "it waits: "+err.Error()
 	case core.CodeOf(err) == core.CodeInvalid, core.CodeOf(err) == core.CodeUnsupported,
 		core.CodeOf(err) == core.CodeTooLarge:

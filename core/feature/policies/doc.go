@@ -7,6 +7,6 @@
 //     that have expired, because both suspend a policy.
 //   - routes.go has the operations of the API.
 //
-// The engine enforces policies on every change, in core/deploy/admission_policies.go. core/deploy/compliance evaluates
+// The engine enforces policies on every change, in core/deploy/admission/policies.go. core/deploy/compliance evaluates
 // them for a state, and core/policy has the rules and the expressions. DESIGN.md lists the stored objects.
 package policies

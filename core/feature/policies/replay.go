@@ -6,8 +6,9 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/compliance"
 	"github.com/instarhq/instar/core/state"
 )
@@ -96,7 +97,7 @@ func (p *replay) record(record *core.Record) error {
 		return err
 	}
 	after := p.past.View()
-	change := deploy.RecordedChange(before, after, record)
+	change := admission.RecordedChange(before, after, record)
 	if change == nil || record.Seq == 1 { // the first record is the initial state, not a change
 		return nil
 	}

@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
@@ -103,7 +105,7 @@ func (f *Feature) overrideWith(
 // Autoscale executes a decision of automatic scaling, and stores it in the same transaction. seq is the sequence number
 // of the scaling settings that it is based on. If they or the service have changed since, the error is CodeConflict.
 func (f *Feature) Autoscale(ctx context.Context, d core.ScaleDecision, seq uint64) error {
-	meta := core.VerbServiceScale.By(deploy.Autoscaler, d.Text)
+	meta := core.VerbServiceScale.By(admission.Autoscaler, d.Text)
 	if d.Mode == core.ScaleObserves {
 		meta = meta.WithVerb(core.VerbServiceScaleObserve)
 	}

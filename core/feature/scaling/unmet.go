@@ -4,8 +4,9 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -20,7 +21,7 @@ func (c *Controller) storeUnmet(ctx context.Context, svc *core.Service, instance
 		return
 	}
 
-	meta := core.VerbServiceUpdate.By(deploy.Autoscaler, "the room for its load has changed")
+	meta := core.VerbServiceUpdate.By(admission.Autoscaler, "the room for its load has changed")
 	_, err := c.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		now, err := state.Services.Find(tx, svc.Name)
 		if err != nil {

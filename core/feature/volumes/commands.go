@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/state"
@@ -57,7 +59,7 @@ func checkVolumeUnused(r state.Reader, vol *core.Volume) error {
 			WithObject(core.KindVolume, vol.ID()).
 			WithHint("end it first, with `instar service scale %s 0 -wait` or `instar service delete %s -wait`",
 				service, service)
-		return deploy.ExplainOldUse(r, refusal, service, func(s *core.Spec) bool {
+		return admission.ExplainOldUse(r, refusal, service, func(s *core.Spec) bool {
 			return slices.ContainsFunc(s.Volumes, func(v core.VolumeSpec) bool { return v.ID(service) == vol.ID() })
 		})
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/deploy"
@@ -57,7 +59,7 @@ func checkCanRestore(r state.Reader, service string) error {
 // isRollingBack reports whether a rollout waits until the old revision has started again. That may need the earlier
 // data, so a restore does not wait for such a rollout.
 func isRollingBack(r state.Reader, service string) bool {
-	current, _ := state.Rollouts.Get(r, deploy.CurrentRollout(r, service))
+	current, _ := state.Rollouts.Get(r, state.CurrentRollout(r, service))
 	return current.Recreate && current.Phase == core.RolloutRollingBack
 }
 
@@ -236,9 +238,9 @@ func hasStartedOnData(view *rollout.View) bool {
 	return !view.Rollout.Recreate || view.Rollout.Phase > core.RolloutProvisioning
 }
 
-// volumeSnapshotOfSwitch is deploy.SnapshotOfSwitch with an error if there is none.
+// volumeSnapshotOfSwitch is admission.SnapshotOfSwitch with an error if there is none.
 func volumeSnapshotOfSwitch(r state.Reader, service string, revision int) (core.VolumeSnapshot, error) {
-	if s := deploy.SnapshotOfSwitch(r, service, revision); s != nil {
+	if s := admission.SnapshotOfSwitch(r, service, revision); s != nil {
 		return *s, nil
 	}
 	return core.VolumeSnapshot{}, core.Errorf(core.CodeNotFound, "no snapshot of the data that revision %d of %s has left",

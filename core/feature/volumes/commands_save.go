@@ -67,7 +67,7 @@ func (f *Feature) planSnapshot(
 
 // checkVolumesIdle returns an error while a rollout, a snapshot or a restore of the service is in progress.
 func checkVolumesIdle(r state.Reader, service string) error {
-	if id := deploy.CurrentRollout(r, service); id != "" {
+	if id := state.CurrentRollout(r, service); id != "" {
 		return core.Errorf(core.CodeConflict, "rollout %s is under way", id).WithObject(core.KindService, service).
 			WithHint("follow it with `instar rollout watch %s`, then try again", id)
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/loop"
 )
@@ -14,7 +13,7 @@ import (
 // replaced instead. Nothing has waited for the snapshot so far, so a rollout or a restore may have begun.
 func (s *step) acceptReady(v *core.VolumeSnapshot, status *core.VolumeStatus) {
 	if status.NotFrozen != "" {
-		if deploy.CurrentRollout(s.tx, s.service) != "" || state.VolumesBusy(s.tx, s.service) != "" {
+		if state.CurrentRollout(s.tx, s.service) != "" || state.VolumesBusy(s.tx, s.service) != "" {
 			s.endVolumeSnapshot(v, core.VolumeFailed, "a rollout or a restore has begun before the data was copied")
 			return
 		}

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
 )
@@ -60,7 +59,7 @@ func (s *step) awaitCalm(m *core.VolumeMove) bool {
 		awaits = "task " + run
 	}
 	for _, service := range m.Services() {
-		if id := deploy.CurrentRollout(s.tx, service); id != "" {
+		if id := state.CurrentRollout(s.tx, service); id != "" {
 			awaits = "rollout " + id
 		}
 	}

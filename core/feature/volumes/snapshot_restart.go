@@ -2,7 +2,7 @@ package volumes
 
 import (
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/deploy/admission"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 )
@@ -20,7 +20,7 @@ func whySnapshotReplaces(r state.Reader, v *core.VolumeView) string {
 		return ""
 	case v.LastSnapshot != nil && v.LastSnapshot.Frozen:
 		return ""
-	case !deploy.DriverCan(r, spec.Compute.Driver, sdk.CapFreeze):
+	case !admission.DriverCan(r, spec.Compute.Driver, sdk.CapFreeze):
 		return "the driver " + spec.Compute.Driver + " is not known to support a freeze"
 	case v.LastSnapshot != nil && v.LastSnapshot.NotFrozen != "":
 		return "it could not be frozen for the last snapshot"

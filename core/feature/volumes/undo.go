@@ -2,7 +2,6 @@ package volumes
 
 import (
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -66,7 +65,7 @@ func (s *step) removeUsedUp(r *core.VolumeRestore) {
 // snapshot has the only former data (I15). Its node then lists it again, as data that is set aside.
 func (s *step) forgetUnfinished(v *core.VolumeSnapshot) {
 	_, isNeeded := state.RestoreUsing(s.tx, v)
-	isAwaited := v.Rollout != "" && v.Rollout == deploy.CurrentRollout(s.tx, s.service)
+	isAwaited := v.Rollout != "" && v.Rollout == state.CurrentRollout(s.tx, s.service)
 	if !isNeeded && !isAwaited {
 		state.VolumeSnapshots.Delete(s.tx, v.ID())
 	}

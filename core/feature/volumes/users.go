@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -57,7 +56,7 @@ func (s *step) freeData(selects func(volume string) bool, why string) bool {
 	case state.AnyShares(users), state.IsBeingFilled(s.tx, s.service), isRollingBack(s.tx, s.service),
 		s.waitsForSource(users):
 		s.stopUsers(users, why)
-	case exists && !svc.Deleting && deploy.CurrentRollout(s.tx, s.service) == "": // else they end without a request
+	case exists && !svc.Deleting && state.CurrentRollout(s.tx, s.service) == "": // else they end without a request
 		s.replaceUsers(users, why)
 	}
 	return false
@@ -116,7 +115,7 @@ func checkUsersCanStop(r state.Reader, restore *core.VolumeRestore) error {
 			WithObject(core.KindTaskRun, run).WithHint("wait for its end, or cancel it with `instar task cancel SERVICE TASK`")
 	}
 	for _, service := range state.Borrowers(r, restore.Service, restore.Has) {
-		if deploy.CurrentRollout(r, service) != "" {
+		if state.CurrentRollout(r, service) != "" {
 			return checkVolumesIdle(r, service)
 		}
 	}

@@ -6,8 +6,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/observe/hosts"
 	"github.com/instarhq/instar/core/server/route"
 	"github.com/instarhq/instar/core/state"
@@ -106,8 +107,8 @@ func (f *Finder) inState(v *state.View) []core.Risk {
 		healthRisks(v, f.Steady()),
 		undestroyedRisks(v),
 		routeRisks(v),
-		deploy.CopyRisks(v, now),
-		deploy.RouteRisks(v, now),
+		admission.CopyRisks(v, now),
+		admission.RouteRisks(v, now),
 		certificateRisks(v, now),
 		volumeRisks(v),
 		setAsideRisks(v),

@@ -5,8 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/instarhq/instar/core/deploy/secrets"
+
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/vulnerabilities"
 )
@@ -117,7 +118,7 @@ func vulnerabilityRisks(v *state.View, now time.Time) []core.Risk {
 // outdatedSecretRisks returns a risk for each service that serves an older value of a secret than the newest.
 func outdatedSecretRisks(v *state.View) []core.Risk {
 	var out []core.Risk
-	for _, use := range deploy.OutdatedSecrets(v) {
+	for _, use := range secrets.OutdatedSecrets(v) {
 		severity := core.SeverityWarning
 		hint := fmt.Sprintf("apply the service, or set the same value again: instar secret set %s < FILE", use.Secret)
 		if use.Rollout != "" {

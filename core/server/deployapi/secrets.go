@@ -4,8 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"github.com/instarhq/instar/core/deploy/secrets"
+
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/server/route"
 	"github.com/instarhq/instar/core/state"
 )
@@ -126,7 +127,7 @@ func (h Secrets) Routes() []route.Route {
 
 func (h Secrets) list(ctx context.Context, in *route.ListInput) (core.Page[core.SecretView], error) {
 	v := h.State.View()
-	outdated := deploy.OutdatedSecrets(v)
+	outdated := secrets.OutdatedSecrets(v)
 	exists := func(secret core.Secret) bool { return secret.Removed.IsZero() }
 	view := func(secret core.Secret) core.SecretView {
 		out := h.secretView(ctx, v, secret, outdated)
@@ -143,7 +144,7 @@ func (h Secrets) show(ctx context.Context, in *SecretInput) (core.SecretView, er
 	if err != nil {
 		return core.SecretView{}, err
 	}
-	return h.secretView(ctx, v, secret, deploy.OutdatedSecrets(v)), nil
+	return h.secretView(ctx, v, secret, secrets.OutdatedSecrets(v)), nil
 }
 
 // secretView returns a secret as the caller may see it. outdated has the uses of all secrets.
@@ -153,8 +154,8 @@ func (h Secrets) secretView(
 	caller := route.ReaderOf(ctx)
 	past := caller.SeesPast()
 	out := core.SecretView{
-		Secret: secret, UsedBy: deploy.SecretUsers(v, secret.Name, 0), Sources: deploy.SecretSources(v, secret.Name),
-		Unconfirmed: deploy.IsUnconfirmed(v, &secret, caller.Principal),
+		Secret: secret, UsedBy: secrets.SecretUsers(v, secret.Name, 0), Sources: secrets.SecretSources(v, secret.Name),
+		Unconfirmed: secrets.IsUnconfirmed(v, &secret, caller.Principal),
 		Outdated:    []core.OutdatedSecret{},
 	}
 	for _, use := range outdated {
@@ -165,7 +166,7 @@ func (h Secrets) secretView(
 	for _, value := range state.SecretValues.Prefix(v, secret.Name+"/") {
 		view := core.SecretValueView{
 			Number: value.Number, Created: value.Created, By: value.By, Destroyed: value.Destroyed,
-			UsedBy: deploy.SecretUsers(v, secret.Name, value.Number), Lost: h.Keys.Lost(&value),
+			UsedBy: secrets.SecretUsers(v, secret.Name, value.Number), Lost: h.Keys.Lost(&value),
 		}
 		if !past {
 			view.By = ""

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/instarhq/instar/core/deploy/admission"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/state"
@@ -135,7 +137,7 @@ func (c *Commands) Return(
 	if !options.DeleteNewer || len(out.Newer) == 0 {
 		return out, nil
 	}
-	out.Warnings = deploy.EffectsOfDelete(c.State.View(), out.Newer...)
+	out.Warnings = admission.EffectsOfDelete(c.State.View(), out.Newer...)
 	if meta.RequestID != "" {
 		meta.RequestID += "/delete"
 	}

@@ -52,7 +52,7 @@ func checkDrill(r state.Reader, want *core.BackupDrillRequest) error {
 			return err
 		}
 		if want.From == "" && state.Services.Seq(r, name) == 0 {
-			return deploy.ErrNoService(name)
+			return state.ErrNoService(name)
 		}
 	}
 	return drill.CheckRoot()

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
 )
@@ -152,7 +151,7 @@ func checkMayInterrupt(r state.Reader, inst *core.Instance) error {
 	}
 
 	// A rollback may need the earlier data.
-	rollout, isRunning := state.Rollouts.Get(r, deploy.CurrentRollout(r, inst.Service))
+	rollout, isRunning := state.Rollouts.Get(r, state.CurrentRollout(r, inst.Service))
 	if isRunning && rollout.Phase != core.RolloutRollingBack {
 		return core.Errorf(core.CodeConflict, "rollout %s is in progress, and its instances use the data", rollout.ID()).
 			WithHint("wait for its end: instar rollout watch %s", rollout.ID())
