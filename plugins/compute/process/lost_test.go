@@ -211,7 +211,7 @@ func TestDamagedRecords(t *testing.T) {
 			}
 
 			n.open()
-			_, _ = n.driver.Create(t.Context(), spec) // a conflict if the record was lost
+			_, _ = n.driver.Create(t.Context(), spec)                       // a conflict if the record was lost
 			waittest.For(t, "the instance is "+string(want), func() error { // the end of a zombie is noticed later
 				list, err := n.driver.List(t.Context(), n.req.Cluster)
 				if err != nil || len(list) != 1 || list[0].State != want {
