@@ -2,8 +2,6 @@ package admission
 
 import (
 	"context"
-	"os"
-	"path/filepath"
 	"reflect"
 	"slices"
 
@@ -12,6 +10,7 @@ import (
 	"github.com/instarhq/instar/core/deploy/rights"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/nodefile"
 )
 
 // Authorize refuses a declared set that the caller in ctx may not apply (I12). A deployer may apply only its own
@@ -81,7 +80,7 @@ func (g *Gate) checkCertificateFiles(caller identity.Caller, r state.Reader, set
 				if path == "" { // instar obtains the certificate
 					continue
 				}
-				if isWithin(g.dataDir, path) {
+				if nodefile.ContainsOnDisk(g.dataDir, path) {
 					return core.Errorf(core.CodeInvalid, "route %q: %s is in instard's data directory, which routes must not use",
 						route.Name, path).
 						WithObject(core.KindService, service.Name)
@@ -108,25 +107,6 @@ func hasUsed(r state.Reader, service, path string) bool {
 		}
 	}
 	return false
-}
-
-// isWithin reports whether a path is in a directory, also through links and mounts.
-func isWithin(dir, path string) bool {
-	top, err := os.Stat(dir)
-	if err != nil {
-		return false
-	}
-	if resolved, err := filepath.EvalSymlinks(path); err == nil {
-		path = resolved
-	}
-	for path = filepath.Clean(path); ; path = filepath.Dir(path) {
-		if info, err := os.Stat(path); err == nil && os.SameFile(top, info) {
-			return true
-		}
-		if path == filepath.Dir(path) {
-			return false
-		}
-	}
 }
 
 // A change of one service of an environment also changes others: it ends their rollouts, or gives them new revisions.

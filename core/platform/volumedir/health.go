@@ -5,13 +5,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/nodefile"
 )
 
 // TestWrite stores one byte on the disk of a directory. The file has no name, so nothing stays, also after a crash.
@@ -68,19 +69,13 @@ func CompletedWrites(dir string) uint64 {
 // mountedDevice returns the device that the mount of a directory names as its source; 0: it names none.
 func mountedDevice(dir string) uint64 {
 	dir, _ = filepath.EvalSymlinks(dir)
-	table, _ := os.ReadFile("/proc/self/mountinfo")
-	var point, source string
-	for line := range strings.Lines(string(table)) {
-		// The type and the source follow a dash.
-		fields := strings.Fields(line)
-		dash := slices.Index(fields, "-")
-		if dash < 0 || dash+2 >= len(fields) {
-			continue
-		}
+	mounts, _ := mountinfo.GetMounts(nil) // without the table, no device is known
 
-		at := strings.TrimSuffix(unescapeMount.Replace(fields[4]), "/")
-		if strings.HasPrefix(dir+"/", at+"/") && len(at) >= len(point) {
-			point, source = at, unescapeMount.Replace(fields[dash+2])
+	// The deepest mount above the directory counts, and of several at one place the last.
+	var point, source string
+	for _, m := range mounts {
+		if nodefile.Contains(m.Mountpoint, dir) && len(m.Mountpoint) >= len(point) {
+			point, source = m.Mountpoint, m.Source
 		}
 	}
 

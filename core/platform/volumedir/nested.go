@@ -11,15 +11,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/btrfs"
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
-
-// unescapeMount reads a path of /proc/self/mountinfo.
-var unescapeMount = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 
 // mountsIn returns the mount points inside a directory, relative to it.
 func mountsIn(dir string) (names []string, err error) {
@@ -35,13 +33,12 @@ func mountsIn(dir string) (names []string, err error) {
 		return nil, err
 	}
 
-	table, err := os.ReadFile("/proc/self/mountinfo")
+	mounts, err := mountinfo.GetMounts(nil)
 	if err != nil {
 		return nil, err
 	}
-	for line := range strings.Lines(string(table)) {
-		point := unescapeMount.Replace(strings.Split(line, " ")[4])
-		if name, isInside := strings.CutPrefix(point, dir+"/"); isInside {
+	for _, m := range mounts {
+		if name, isInside := strings.CutPrefix(m.Mountpoint, dir+"/"); isInside {
 			names = append(names, name)
 		}
 	}

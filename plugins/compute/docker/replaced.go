@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"slices"
@@ -9,10 +10,8 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/sys/mountinfo"
 )
-
-// mountEscapes are those of the kernel's table of mounts.
-var mountEscapes = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 
 // boundEvery is how often bound directories are checked. The engine has no event for them.
 const boundEvery = 3 * time.Second
@@ -67,18 +66,17 @@ func (t *target) replacedDirectories(c found) (changes []string) {
 
 	process := filepath.Join("/proc", strconv.Itoa(c.State.Pid))
 	table, _ := os.ReadFile(filepath.Join(process, "mountinfo")) // it may have just ended
+	mounts, _ := mountinfo.GetMountsFromReader(bytes.NewReader(table), nil)
 	roots := map[string]string{}
-	for line := range strings.Lines(string(table)) {
-		if fields := strings.Fields(line); len(fields) > 4 {
-			roots[mountEscapes.Replace(fields[4])] = fields[3]
-		}
+	for _, m := range mounts {
+		roots[m.Mountpoint] = m.Root
 	}
 
 	for _, m := range c.Mounts {
 		// The table rules out most of them: a stat could hang on NFS.
 		root := roots[m.Destination]
 		isDeleted := strings.HasSuffix(root, "//deleted")
-		mayBeMoved := !m.RW && root != "/" && !strings.HasSuffix(m.Source, mountEscapes.Replace(root))
+		mayBeMoved := !m.RW && root != "/" && !strings.HasSuffix(m.Source, root)
 		if m.Type != mount.TypeBind || !isDeleted && !mayBeMoved {
 			continue
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/nodefile"
 )
 
 var _ sdk.VolumeFinder = (*target)(nil)
@@ -185,27 +185,9 @@ func (t *target) canWrite(ctx context.Context, c found, data sdk.FoundVolume) (b
 		if err != nil && sdk.CodeOf(err) != sdk.CodeNotFound {
 			return false, err
 		}
-		if source == data.Source || isWithin(dir, data.Dir) || isWithin(data.Dir, dir) {
+		if source == data.Source || nodefile.ContainsOnDisk(data.Dir, dir) || nodefile.ContainsOnDisk(dir, data.Dir) {
 			return true, nil
 		}
 	}
 	return false, nil
-}
-
-// isWithin reports whether a path is a directory or is below it, also by way of a bind mount.
-func isWithin(inner, dir string) bool {
-	if !filepath.IsAbs(inner) || dir == "" {
-		return false
-	}
-
-	outer, _ := os.Stat(dir) // without it, only the paths are compared
-	for at := inner; ; at = filepath.Dir(at) {
-		info, _ := os.Stat(at)
-		if at == dir || os.SameFile(info, outer) {
-			return true
-		}
-		if at == "/" {
-			return false
-		}
-	}
 }

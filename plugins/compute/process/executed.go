@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/nodefile"
 )
 
 // deletedSuffix ends the target of /proc/PID/exe if the file was removed or replaced.
@@ -25,7 +26,7 @@ func (v *inspector) executedDifference(i *instance) (difference, bool) {
 	exe := fmt.Sprintf("/proc/%d/exe", id.PID)
 	target, err := os.Readlink(exe)
 	path, deleted := strings.CutSuffix(target, deletedSuffix)
-	if err != nil || !deleted || isWithin(path, v.t.dir) || i.recordsProgram(path) || !isOfMachine(path) {
+	if err != nil || !deleted || nodefile.Contains(v.t.dir, path) || i.recordsProgram(path) || !isOfMachine(path) {
 		return difference{}, false
 	}
 	running, installed := v.t.programs.sumAs(target, exe), v.t.programs.sum(path)

@@ -9,6 +9,7 @@ import (
 	"github.com/instarhq/instar/plugins/compute/process/launch"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/durable"
+	"github.com/instarhq/instar/sdk/kit/nodefile"
 )
 
 // volumes creates links to the volumes in the instance's directory. They belong to the driver, so the instance cannot
@@ -67,7 +68,7 @@ func showVolumes(view *launch.View, volumes []sdk.Volume) error {
 		switch {
 		case view != nil && v.ReadOnly:
 			view.ReadOnly = append(view.ReadOnly, v.Source)
-		case view != nil && isWithin(v.Source, view.Hide):
+		case view != nil && nodefile.Contains(view.Hide, v.Source):
 			view.Writable = append(view.Writable, v.Source)
 		case view == nil && v.ReadOnly:
 			return sdk.InvalidConfig(fmt.Sprintf("volume[%d]", n),
@@ -75,9 +76,4 @@ func showVolumes(view *launch.View, volumes []sdk.Volume) error {
 		}
 	}
 	return nil
-}
-
-func isWithin(dir, parent string) bool {
-	rel, err := filepath.Rel(parent, dir)
-	return err == nil && filepath.IsLocal(rel)
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/durable"
+	"github.com/instarhq/instar/sdk/kit/nodefile"
 	"github.com/instarhq/instar/sdk/kit/statedir"
 )
 
@@ -174,7 +175,7 @@ func downloadPackage(ctx context.Context, open func(dir string) (*tfexec.Terrafo
 		return err
 	}
 	return copyModule(ctx, installedModules(caller)["root"], dir, func(path string) error {
-		if !isInside(path, top) {
+		if !nodefile.Contains(top, path) {
 			return sdk.InvalidConfig("artifact.source", "%s uses a file outside its repository or archive", source)
 		}
 		return nil

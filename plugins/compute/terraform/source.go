@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/nodefile"
 	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
@@ -39,21 +40,16 @@ func (c *targetConfig) allow(source string) error {
 // allowPath checks a path without links.
 func (c *targetConfig) allowPath(path, given string, rule sdk.SourceRule) error {
 	for _, private := range rule.Private {
-		if private, err := filepath.EvalSymlinks(private); err == nil && isInside(path, private) {
+		if private, err := filepath.EvalSymlinks(private); err == nil && nodefile.Contains(private, path) {
 			return c.notAllowed(given)
 		}
 	}
 	for _, m := range c.Modules {
-		if m, err := filepath.EvalSymlinks(m); err == nil && filepath.IsAbs(m) && isInside(path, m) {
+		if m, err := filepath.EvalSymlinks(m); err == nil && filepath.IsAbs(m) && nodefile.Contains(m, path) {
 			return nil
 		}
 	}
 	return c.notAllowed(given)
-}
-
-func isInside(path, dir string) bool {
-	inside, err := filepath.Rel(dir, path)
-	return err == nil && filepath.IsLocal(inside)
 }
 
 func (c *targetConfig) notAllowed(source string) error {

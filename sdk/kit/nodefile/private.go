@@ -81,7 +81,7 @@ func (h *privateFiles) contains(place string, info fs.FileInfo) (bool, error) {
 
 // covers reports whether a path is in a private directory.
 func (h *privateFiles) covers(place string) bool {
-	return slices.ContainsFunc(h.names, func(name string) bool { return within(name, place) })
+	return slices.ContainsFunc(h.names, func(name string) bool { return Contains(name, place) })
 }
 
 // findLinks finds the private files that have several hard links.
@@ -112,11 +112,6 @@ func (h *privateFiles) findLinks() error {
 		}
 	}
 	return nil
-}
-
-func within(dir, path string) bool {
-	inside, err := filepath.Rel(dir, path)
-	return err == nil && filepath.IsLocal(inside)
 }
 
 // mount is a line of mountinfo.
@@ -180,9 +175,9 @@ func (m mounts) namesOf(dir *os.File, place string) ([]string, error) {
 		for _, other := range m {
 			switch {
 			case other.system != own.system || other.id == id:
-			case within(path, other.root):
+			case Contains(path, other.root):
 				names = append(names, other.at)
-			case within(other.root, path):
+			case Contains(other.root, path):
 				below, err := filepath.Rel(other.root, path)
 				if err != nil {
 					return nil, err

@@ -1,7 +1,6 @@
 package cgroup
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"maps"
@@ -32,24 +31,22 @@ func (r *Root) useLegacy(name string) {
 
 // legacyBases returns the directories in which groups of a controller can be created: the top of its hierarchy, and the
 // group of this process.
-func legacyBases(controller, mountinfo, membership string) []string {
-	mounts, err := os.Open(mountinfo)
+func legacyBases(controller, table, membership string) []string {
+	mounts, err := readMounts(table, "cgroup")
 	if err != nil {
 		return nil
 	}
-	defer func() { _ = mounts.Close() }()
 	groups, err := os.ReadFile(membership)
 	if err != nil {
 		return nil
 	}
-	for lines := bufio.NewScanner(mounts); lines.Scan(); {
-		before, after, _ := strings.Cut(lines.Text(), " - ")
-		fields, what := strings.Fields(before), strings.Fields(after)
-		if len(fields) < 5 || len(what) < 3 || what[0] != "cgroup" ||
-			!slices.Contains(strings.Split(what[2], ","), controller) {
+
+	for _, m := range mounts {
+		if !slices.Contains(strings.Split(m.VFSOptions, ","), controller) {
 			continue
 		}
-		top := unescape(fields[4])
+
+		top := m.Mountpoint
 		for line := range strings.Lines(string(groups)) {
 			part := strings.SplitN(strings.TrimSpace(line), ":", 3)
 			if len(part) == 3 && slices.Contains(strings.Split(part[1], ","), controller) {

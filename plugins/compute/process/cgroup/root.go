@@ -4,7 +4,6 @@
 package cgroup
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+
+	"github.com/moby/sys/mountinfo"
 )
 
 // parent is the group that contains the groups of all targets.
@@ -252,8 +253,8 @@ func (r *Root) Close() {
 }
 
 // locate returns the mount point of cgroup v2, and the group of this process.
-func locate(mountinfo, membership string) (mount, own string, err error) {
-	mount, err = findMount(mountinfo)
+func locate(table, membership string) (mount, own string, err error) {
+	mount, err = findMount(table)
 	if err != nil {
 		return "", "", err
 	}
@@ -269,27 +270,23 @@ func locate(mountinfo, membership string) (mount, own string, err error) {
 	return "", "", fmt.Errorf("%s has no cgroup v2 group", membership)
 }
 
-func findMount(mountinfo string) (string, error) {
-	f, err := os.Open(mountinfo)
+func findMount(table string) (string, error) {
+	mounts, err := readMounts(table, "cgroup2")
 	if err != nil {
 		return "", err
 	}
-	defer func() { _ = f.Close() }()
-	lines := bufio.NewScanner(f)
-	for lines.Scan() {
-		before, after, ok := strings.Cut(lines.Text(), " - ")
-		fields := strings.Fields(before)
-		if ok && len(fields) > 4 && strings.HasPrefix(after, "cgroup2 ") {
-			return unescape(fields[4]), nil
-		}
+	if len(mounts) == 0 {
+		return "", errors.New("cgroup v2 is not mounted")
 	}
-	if err := lines.Err(); err != nil {
-		return "", err
-	}
-	return "", errors.New("cgroup v2 is not mounted")
+	return mounts[0].Mountpoint, nil
 }
 
-// unescape decodes the octal escapes of mountinfo.
-func unescape(s string) string {
-	return strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace(s)
+// readMounts returns the mounts of one type from a file such as /proc/self/mountinfo.
+func readMounts(table, fileSystem string) ([]*mountinfo.Info, error) {
+	f, err := os.Open(table)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = f.Close() }()
+	return mountinfo.GetMountsFromReader(f, mountinfo.FSTypeFilter(fileSystem))
 }
