@@ -263,7 +263,9 @@ func TestForkedVoterComesBackWithItsVolume(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
 	s := newLedgerSite(t, 3, onFirstNode)
-	n1, n2, n3 := s.nodes[0], s.nodes[1], s.nodes[2]
+	n1 := s.nodes[0]
+	n2 := s.nodes[1]
+	n3 := s.nodes[2]
 	s.must(0, "instar token create former -role admin -q >token")
 	const asFormer = "INSTAR_TOKEN_FILE=token instar whoami"
 	waittest.For(t, "all nodes have the token", func() error { return s.checkWell(0) })

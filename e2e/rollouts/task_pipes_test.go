@@ -30,7 +30,9 @@ func TestSessionPassesADumpUnchanged(t *testing.T) {
 
 	const size = 200 << 20
 	for where, n := range map[string]*node.Node{"its node": m.Nodes[0], "another node": m.Nodes[1]} {
-		sent, got, stderr := sha256.New(), sha256.New(), &bytes.Buffer{}
+		sent := sha256.New()
+		got := sha256.New()
+		stderr := &bytes.Buffer{}
 		cmd := exec.CommandContext(ctx, n.Binary("instar"), "run", "shop", "--",
 			"/bin/sh", "-c", "cat /dev/stdin; echo apart >&2; exit 5")
 		cmd.Env = n.Environment()

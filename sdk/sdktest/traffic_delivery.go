@@ -186,7 +186,9 @@ func checkEmptyPool(c *trafficRun) {
 }
 
 func checkEndpoints(c *trafficRun) {
-	one, two, three := startBackend(c, 1), startBackend(c, 2), startBackend(c, 3)
+	one := startBackend(c, 1)
+	two := startBackend(c, 2)
+	three := startBackend(c, 3)
 	r := next(c.route(), pool(1, 1, one.address, two.address))
 	cl := c.client(r)
 	c.apply(r)

@@ -104,7 +104,9 @@ func checkWholeDrain(c *trafficRun) {
 	c.require()
 	drain := c.endurance() + 10*c.patience()
 	steady := c.startBusy(drain)
-	switched, weightless, removed := c.startBusy(drain), c.startBusy(drain), c.startBusy(drain)
+	switched := c.startBusy(drain)
+	weightless := c.startBusy(drain)
+	removed := c.startBusy(drain)
 	returned := c.startBusy(c.endurance() / 2)
 	newer := pool(2, 1, startBackend(c, 2).address)
 	changed := map[string]*busyRoute{

@@ -79,7 +79,9 @@ func (o *operator) act() {
 	case 2:
 		o.version += o.random.IntN(2)
 		d := version("shop", o.version, max(0, o.random.IntN(5)-1))
-		d.NoScale, o.periods, o.pausedUntil = true, nil, time.Time{}
+		d.NoScale = true
+		o.periods = nil
+		o.pausedUntil = time.Time{}
 		o.declare(d)
 	case 3:
 		o.version++

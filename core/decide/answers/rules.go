@@ -111,7 +111,9 @@ func hasRisen(c core.ComparedAnswers) bool {
 func isDoubtful(c core.ComparedAnswers, hasOld bool) bool {
 	fresh, old := withoutRecent(c.New), withoutRecent(c.Old)
 	if c.Age.Std() < time.Second { // then all open requests are recent, also at a driver that cannot tell
-		fresh.Waiting, fresh.Late, fresh.Unknown = 0, 0, 0
+		fresh.Waiting = 0
+		fresh.Late = 0
+		fresh.Unknown = 0
 	}
 
 	// If the old revision has served nothing either, that is how the service works.

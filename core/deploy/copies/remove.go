@@ -57,7 +57,9 @@ func removeVolumesOfCopy(tx *state.Tx, is *core.Environment, now time.Time) {
 	}
 	for service, restore := range state.VolumeRestores.All(tx) {
 		if isOurs(service, restore.Created) && restore.IsActive() {
-			restore.State, restore.Failure, restore.Ended = core.VolumeFailed, "the copy was removed", now
+			restore.State = core.VolumeFailed
+			restore.Failure = "the copy was removed"
+			restore.Ended = now
 			state.VolumeRestores.Put(tx, service, restore)
 			state.VolumeStatuses.Delete(tx, core.VolumeStatusID(restore.Node, service, restore.Name))
 		}

@@ -33,7 +33,9 @@ func TestI17BudgetLeavesANeighbourItsRoomOnBtrfs(t *testing.T) {
 
 	piece := make([]byte, 1<<20)
 	rand.Read(piece)
-	budget, copied, written := volumedir.NewBudget(dir), create("copy"), 0
+	budget := volumedir.NewBudget(dir)
+	copied := create("copy")
+	written := 0
 	for ; budget.Take(1<<20) == nil; written++ {
 		_, err := copied.Write(piece)
 		volumedirtest.Must(t, err)

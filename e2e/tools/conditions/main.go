@@ -1,10 +1,11 @@
-// Command conditions finds conditions that must be read twice: conditions FILE…
+// Command conditions finds statements that must be read twice: conditions [-assignments] FILE…
 //
-// It refuses a Boolean expression that mixes && and ||, or has more than three parts. `make lint` gives it the new
-// files.
+// It refuses a Boolean expression that mixes && and ||, or has more than three parts. With -assignments, it refuses an
+// assignment of three or more values instead. `make lint` gives it the files that are newer than each rule.
 package main
 
 import (
+	"flag"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -13,12 +14,22 @@ import (
 	"slices"
 )
 
-const mostParts = 3
+const (
+	mostParts  = 3
+	mostValues = 2
+)
 
 func main() {
+	assignments := flag.Bool("assignments", false, "check assignments instead of conditions")
+	flag.Parse()
+	find := findConditions
+	if *assignments {
+		find = findAssignments
+	}
+
 	status := 0
-	for _, path := range os.Args[1:] {
-		findings, err := check(path)
+	for _, path := range flag.Args() {
+		findings, err := check(path, find)
 		if err != nil {
 			findings = []string{err.Error()}
 		}
@@ -30,15 +41,41 @@ func main() {
 	os.Exit(status)
 }
 
-// check returns a line for each refused condition of a file. A generated file has none.
-func check(path string) ([]string, error) {
+// rule returns a line for each place of a file that it refuses.
+type rule func(*token.FileSet, *ast.File) []string
+
+// check applies a rule to a file, unless that is generated.
+func check(path string, find rule) ([]string, error) {
 	positions := token.NewFileSet()
 	file, err := parser.ParseFile(positions, path, nil, parser.ParseComments|parser.SkipObjectResolution)
 	if err != nil || ast.IsGenerated(file) {
 		return nil, err
 	}
+	return find(positions, file), nil
+}
 
-	var findings []string
+// findAssignments refuses `a, b, c = x, y, z`, whose reader must count to pair the names with their values. The results
+// of one call belong together, so those are allowed.
+func findAssignments(positions *token.FileSet, file *ast.File) (findings []string) {
+	ast.Inspect(file, func(n ast.Node) bool {
+		values := 0
+		switch n := n.(type) {
+		case *ast.AssignStmt:
+			values = len(n.Rhs)
+		case *ast.ValueSpec:
+			values = len(n.Values)
+		}
+
+		if values > mostValues {
+			findings = append(findings, fmt.Sprintf("%s: this statement assigns %d values; give each its own line",
+				positions.Position(n.Pos()), values))
+		}
+		return true
+	})
+	return findings
+}
+
+func findConditions(positions *token.FileSet, file *ast.File) (findings []string) {
 	var visit func(ast.Node) bool
 	visit = func(n ast.Node) bool {
 		expression, ok := n.(ast.Expr)
@@ -62,7 +99,7 @@ func check(path string) ([]string, error) {
 		return false
 	}
 	ast.Inspect(file, visit)
-	return findings, nil
+	return findings
 }
 
 func faultOf(parts []ast.Expr, operators []token.Token) string {
