@@ -3,7 +3,6 @@ package core
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -30,10 +29,14 @@ type DataPlace struct {
 	Revision int       `json:"revision,omitempty"` // that last wrote the data; 0: unknown
 	Trouble  string    `json:"trouble,omitempty"`  // why the service cannot get this data now
 	// Command gives the service this data. It is empty with Trouble, and for a volume and its current copies.
-	Command string `json:"command,omitempty"`
+	Command string  `json:"command,omitempty"`
+	Remedy  *Remedy `json:"remedy,omitempty"` // Command as data; older servers omit it
 	// Reverted: the data had gone back in time, so it lacks writes from before Taken.
 	Reverted bool `json:"reverted,omitempty"`
 }
+
+// SetCommand sets the command that gives the service this data.
+func (p *DataPlace) SetCommand(command Remedy) { p.Command, p.Remedy = command.String(), &command }
 
 // MayBeNewer reports whether the place may have writes from after a moment. An unknown age counts as newer (I16).
 func (p *DataPlace) MayBeNewer(than time.Time) bool { return p.Taken.IsZero() || p.Taken.After(than) }
@@ -98,35 +101,45 @@ func (p *DataPlace) Text() string {
 }
 
 // Offer is Text with the command that brings the data back, or with the reason why none does.
-func (p *DataPlace) Offer() string {
+func (p *DataPlace) Offer() string { return p.offer().Text }
+
+func (p *DataPlace) offer() Hint {
 	switch {
 	case p.Trouble != "":
-		return p.Text() + ", but " + p.Trouble
-	case p.Command != "":
-		return p.Text() + ": `" + p.Command + "`"
+		return Hintf("%s, but %s", p.Text(), p.Trouble)
+	case p.Command == "":
+		return Hint{Text: p.Text()}
+	case p.Remedy == nil:
+		return Hintf("%s: `%s`", p.Text(), p.Command)
 	}
-	return p.Text()
+	return Hintf("%s: `%s`", p.Text(), *p.Remedy)
 }
 
-// Advice says how a service that has lost its volumes gets its newest data; empty: no other place is known. It names
+// Advice returns the text of Hint.
+func (d ServiceData) Advice() string { return d.Hint().Text }
+
+// Hint says how a service that has lost its volumes gets its newest data; zero: no other place is known. It names
 // newer data that only a person may choose, or that cannot be used now.
-func (d ServiceData) Advice() string {
-	var parts []string
+func (d ServiceData) Hint() Hint {
+	var parts []Hint
 	best, hasBest := d.Best()
-	lead := "data is in "
+	lead := "data is in"
 	if hasBest {
-		parts, lead = []string{"restore its data from " + best.Offer()}, "newer data may be in "
+		parts = append(parts, Hintf("restore its data from %s", best.offer()))
+		lead = "newer data may be in"
 	}
 
+	// One place of each kind is enough.
 	named := map[DataKind]bool{DataVolume: true}
 	for _, p := range d.Places {
 		if p.Text() != best.Text() && p.MayBeNewer(best.Taken) && !named[p.Kind] {
-			parts, named[p.Kind] = append(parts, lead+p.Offer()), true
+			parts = append(parts, Hintf("%s %s", lead, p.offer()))
+			named[p.Kind] = true
 		}
 	}
 
 	if d.Restored && best.Kind != DataBackup {
-		parts = append(parts, "`instar backup list` may show newer backups")
+		parts = append(parts, Hintf("`%s` may show newer backups", Command("backup list")))
 	}
-	return strings.Join(parts, "; ")
+	return JoinHints(parts, "; ")
 }

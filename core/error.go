@@ -33,6 +33,7 @@ type Error struct {
 	Message    string        // the problem and its place; without a full stop
 	Object     string        // "kind/id" of the object it is about, or empty
 	Hint       string        // what to do about it, or empty
+	Remedies   *Remedies     // the commands in Hint, as far as they are known; nil: none
 	RetryAfter time.Duration // 0: no advice; only with retryable codes
 	Err        error         // the cause, or nil
 }
@@ -51,10 +52,14 @@ func (e *Error) Error() string {
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// WithHint returns a copy of e with a hint.
+// Advice returns the hint with its commands.
+func (e *Error) Advice() Hint { return Hint{Text: e.Hint, Remedies: e.Remedies} }
+
+// WithHint returns a copy of e with a hint, which is formatted as by Hintf.
 func (e *Error) WithHint(format string, args ...any) *Error {
 	c := *e
-	c.Hint = fmt.Sprintf(format, args...)
+	hint := Hintf(format, args...)
+	c.Hint, c.Remedies = hint.Text, hint.Remedies
 	return &c
 }
 

@@ -24,6 +24,8 @@ type Instance struct {
 	Left uint64 `json:"left,omitempty"`
 	// Reason is the reason why Desired is not run: "superseded by revision 3", "unhealthy".
 	Reason string `json:"reason,omitempty"`
+	// AskedBy is the Job of the move or volume snapshot that has set Reason, and may take it back; empty: none.
+	AskedBy string `json:"asked_by,omitempty"`
 	// Run is the TaskRunID of the task that runs in the instance; empty: it serves. An instance with a task belongs to
 	// no pool, and does not count as one of its service. With Desired drain it has ended, and is kept for its output.
 	Run string `json:"run,omitempty"`
@@ -41,6 +43,13 @@ type Instance struct {
 	// RollCall is when the leader last asked this member of an ensemble to repeat its probes, because a member is about
 	// to stop. Since level 12.
 	RollCall time.Time `json:"roll_call,omitzero"`
+}
+
+// AskReplacement makes the planner replace the instance, whatever has asked for that before. An empty reason takes the
+// request back.
+func (i *Instance) AskReplacement(reason string) {
+	i.Reason = reason
+	i.AskedBy = ""
 }
 
 // RunsBeside reports whether it is a task that may run at the same time as the instances of its service. Then it lacks
@@ -184,10 +193,18 @@ func (s *SlowStart) Lines() []string {
 	return s.Logs
 }
 
-// Exit is the result of a task's command.
+// Exit is the result of an instance's program.
 type Exit struct {
 	Code   int    `json:"code"`             // exit status; -1 after a signal
 	Signal string `json:"signal,omitempty"` // "SIGKILL"
+}
+
+// Text describes the exit.
+func (e Exit) Text() string {
+	if e.Signal != "" {
+		return "ended by " + e.Signal
+	}
+	return fmt.Sprintf("exited with status %d", e.Code)
 }
 
 // Fetch is the progress of a download.
@@ -202,6 +219,30 @@ type Failure struct {
 	Logs    []string `json:"logs,omitempty"` // the last lines it wrote, at most 10
 	// Permanent: every instance of the revision would fail in the same way (missing command, wrong digest).
 	Permanent bool `json:"permanent,omitempty"`
+	// Kind is set if the instance has ended by itself, and Exit if its driver knows the result. Older members store
+	// neither.
+	Kind FailureKind `json:"kind,omitempty"`
+	Exit *Exit       `json:"exit,omitempty"`
+	// Instance and Node say where it happened, if the failure stands in another object than the instance's status.
+	Instance string `json:"instance,omitempty"`
+	Node     string `json:"node,omitempty"`
+}
+
+// FailureKind says how an instance has ended. Later versions add more.
+type FailureKind string
+
+// The kinds of failures.
+const (
+	FailureExited      FailureKind = "exited"
+	FailureOutOfMemory FailureKind = "out_of_memory"
+)
+
+// At returns the failure with its place, for another object than the instance's status.
+func (f Failure) At(inst *Instance) *Failure {
+	f.Instance = inst.ID
+	f.Node = inst.Node
+	f.Message = inst.ID + " on " + inst.Node + ": " + f.Message
+	return &f
 }
 
 // phaseNames maps numbered phases to the names that are stored and shown.

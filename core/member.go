@@ -159,7 +159,19 @@ type Drain struct {
 	Reason string    `json:"reason,omitempty"`
 	// Interrupt: instances that cannot move are stopped after the others have left. Since level 8.
 	Interrupt bool `json:"interrupt,omitempty"`
+	// Purpose says who needs the drain, and Patch is the id of that patch. Older leaders store neither: see IsForPatch.
+	Purpose DrainPurpose `json:"purpose,omitempty"`
+	Patch   string       `json:"patch,omitempty"`
 }
+
+// DrainPurpose says who needs a drain.
+type DrainPurpose string
+
+// The purposes of drains.
+const (
+	DrainForOperator DrainPurpose = "operator"
+	DrainForPatch    DrainPurpose = "patch"
+)
 
 // NodeStatus is a node's state as the leader sees it. Only changes are written.
 type NodeStatus struct {

@@ -14,6 +14,8 @@ type Risk struct {
 	Node     string      `json:"node,omitempty"`
 	Message  string      `json:"message"`
 	Hint     string      `json:"hint,omitempty"` // what an operator can do
+	// Remedies are the commands in Hint; nil: none, or the server is older.
+	Remedies *Remedies `json:"remedies,omitempty"`
 	// Service and Host say what it is about: one service, or the certificate of one host. A token with limited reads
 	// sees it only if that is its own.
 	Service string `json:"service,omitempty"`
@@ -27,6 +29,22 @@ type Risk struct {
 	NextAt time.Time `json:"next_at,omitzero"`
 	// CausedBy names the problem of the same list from which this one follows; zero: none. That one has no CausedBy.
 	CausedBy ProblemRef `json:"caused_by,omitzero"`
+	// Brief is Message without what the message of CausedBy says; empty: Message repeats nothing.
+	Brief string `json:"brief,omitempty"`
+	// Loss is set in the findings of the check of a cluster that are about the loss of Node.
+	Loss *Loss `json:"loss,omitempty"`
+}
+
+// SetHint replaces the hint and its commands.
+func (r *Risk) SetHint(h Hint) { r.Hint, r.Remedies = h.Text, h.Remedies }
+
+// Advice returns the hint with its commands.
+func (r *Risk) Advice() Hint { return Hint{Text: r.Hint, Remedies: r.Remedies} }
+
+// WithHint returns a copy of r with a hint, which is formatted as by Hintf.
+func (r Risk) WithHint(format string, args ...any) Risk {
+	r.SetHint(Hintf(format, args...))
+	return r
 }
 
 // ProblemRef names the problem that has these values.

@@ -27,6 +27,8 @@ type Rollout struct {
 	// output of the instances.
 	Reason  string   `json:"reason,omitempty"`
 	Failure *Failure `json:"failure,omitempty"`
+	// Request has the facts of Reason; nil: an older leader has written the rollout, see EffectiveRequest.
+	Request *RolloutRequest `json:"request,omitempty"`
 	// FromCount is the count of From: the service's count before the rollout, which it gets back if the rollout does
 	// not succeed.
 	FromCount int `json:"from_count,omitempty"`
@@ -39,8 +41,10 @@ type Rollout struct {
 	Backoff *Backoff `json:"backoff,omitempty"`
 	// Repeats counts how often instances of To ended in the same way before the switch; nil: never.
 	Repeats *Repeats `json:"repeats,omitempty"`
-	// AbortAsked makes the planner roll back at the next step.
-	AbortAsked string `json:"abort_asked,omitempty"`
+	// AbortAsked makes the planner roll back at the next step. Abort has its facts, unless an older leader has written
+	// the rollout: see EffectiveAbort.
+	AbortAsked string        `json:"abort_asked,omitempty"`
+	Abort      *RolloutAbort `json:"abort,omitempty"`
 	// Suspended says which shutdown of a machine keeps the rollout in its step; empty: none. Since level 9.
 	Suspended string `json:"suspended,omitempty"`
 	// Steps are the steps of the rollout, in order. Rollouts of older versions may have none: see CompileSteps.
@@ -141,8 +145,9 @@ type Canary struct {
 	Step int `json:"step"` // index of the current step in Rollout.Steps
 	// Since is when every reachable traffic target had the weight of the step; zero: not yet.
 	Since time.Time `json:"since,omitzero"`
-	// Paused is the principal who keeps the rollout in the step; empty: the step ends as declared.
-	Paused string `json:"paused,omitempty"`
+	// Paused says who keeps the rollout in the step; empty: the step ends as declared. Older leaders store no PauseCause.
+	Paused     string     `json:"paused,omitempty"`
+	PauseCause PauseCause `json:"pause_cause,omitempty"`
 	// Promoted is the principal who ended the step early; empty: the step has its declared duration.
 	Promoted string `json:"promoted,omitempty"`
 	// Full: Promoted holds for all steps that are left, too.

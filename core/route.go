@@ -75,7 +75,9 @@ type RouteStatus struct {
 	Quiet []string `json:"quiet,omitempty"`
 	// Failure is why the newest generation is not in effect; empty if it is.
 	Failure string `json:"failure,omitempty"`
-	Removed bool   `json:"removed,omitempty"` // the listener is closed
+	// Unreached is the node whose instances this one does not reach, if that is the Failure. Older members omit it.
+	Unreached string `json:"unreached,omitempty"`
+	Removed   bool   `json:"removed,omitempty"` // the listener is closed
 	// Waiting is the time since when requests wait at a held route; zero: none do.
 	Waiting time.Time `json:"waiting,omitzero"`
 	// ErrorRate has, by revision, the share of failed requests in its rollout. It is reported when it crosses the

@@ -135,8 +135,9 @@ type TaskRun struct {
 	State   TaskRunState `json:"state"`
 	Created time.Time    `json:"created"`
 	Ended   time.Time    `json:"ended,omitzero"`
-	// Waiting is the reason why it has not started yet.
-	Waiting string `json:"waiting,omitempty"`
+	// Waiting is the reason why it has not started yet, and Awaits is its kind. Older leaders store no kind.
+	Waiting string   `json:"waiting,omitempty"`
+	Awaits  WaitKind `json:"awaits,omitempty"`
 	// Cancel is the reason why it was cancelled; empty: it was not.
 	Cancel string `json:"cancel,omitempty"`
 	// Attempts are sorted, oldest first. The next one starts when the instance of the previous one is gone.
@@ -176,6 +177,14 @@ type TerminalInput struct {
 // Declare copies command, timeout, retries and role from a declaration.
 func (r *TaskRun) Declare(t *TaskSpec) {
 	r.Command, r.Timeout, r.Retries, r.On = t.Command, t.Timeout, t.Retries, t.On
+}
+
+// WaitFor says why the run has not started; with an empty text, it no longer waits.
+func (r *TaskRun) WaitFor(kind WaitKind, text string) {
+	r.Waiting, r.Awaits = text, kind
+	if text == "" {
+		r.Awaits = ""
+	}
 }
 
 // Attempt returns the newest attempt, or nil.

@@ -7,6 +7,8 @@ type Unplaced struct {
 	Instances int       `json:"instances"` // how many are missing
 	Since     time.Time `json:"since"`
 	Reason    string    `json:"reason"` // the shortage of each target: "wanted 2, room for 0: n1/local: …"
+	// Causes changes with the causes in Reason, but not with the amount of free room. Older leaders omit it.
+	Causes string `json:"causes,omitempty"`
 }
 
 // Evicted is a warm revision that has ended early, because a revision that serves needed its room.

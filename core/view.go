@@ -61,8 +61,9 @@ type Progress struct {
 	// BakeUntil and KeepUntil are when the phases of these names end; zero if they do not apply.
 	BakeUntil time.Time `json:"bake_until,omitzero"`
 	KeepUntil time.Time `json:"keep_until,omitzero"`
-	// Waiting describes what the rollout waits for; empty after its end.
+	// Waiting describes what the rollout waits for; empty after its end. Waits has its parts, except from older servers.
 	Waiting string `json:"waiting,omitempty"`
+	Waits   Waits  `json:"waits,omitempty"`
 	// Undecided is the reason why the leader decides nothing now: there is none, or a recovery waits for its approval.
 	Undecided string `json:"undecided,omitempty"`
 	// Troubles are the instances of the new revision that failed or are not healthy, worst first.

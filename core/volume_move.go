@@ -91,3 +91,6 @@ func (m *VolumeMove) Pause() time.Duration {
 
 // ProgressID is the id of the VolumeStatus in which To reports its progress.
 func (m *VolumeMove) ProgressID() string { return VolumeStatusID(m.To, m.Service, m.Name+".progress") }
+
+// Job names the move in Instance.AskedBy.
+func (m *VolumeMove) Job() string { return string(KindVolumeMove) + "/" + m.Service + "/" + m.Name }

@@ -193,14 +193,15 @@ func (c *Cluster) addMember(tx *state.Tx, request *joinRequest, certificate core
 		case name == request.Node && m.State != core.MemberRemoved:
 			return core.Errorf(core.CodeConflict, "the cluster already has a node %q, at %s", name, m.Address).
 				WithObject(core.KindMember, name).
-				WithHint("if that node is lost, first: instar cluster remove %s; otherwise give this one another name", name)
+				WithHint("if that node is lost, first: %s; otherwise give this one another name",
+					core.Command("cluster remove", name))
 		case name == request.Node:
 			old = m.Certificates
 		case m.Address == request.Address && m.State != core.MemberRemoved:
 			return core.Errorf(core.CodeConflict, "node %q already has the address %s", name, m.Address).
 				WithObject(core.KindMember, name).
-				WithHint("if that node is lost, first: instar cluster remove %s; otherwise give this one another "+
-					"address: cluster { advertise = … }", name)
+				WithHint("if that node is lost, first: %s; otherwise give this one another address: cluster { advertise = … }",
+					core.Command("cluster remove", name))
 		}
 	}
 	now := c.now().UTC()

@@ -117,7 +117,8 @@ func SignInterim(dataDir string, record *Record, now time.Time) (time.Time, erro
 	if core.IsNotFound(err) {
 		return time.Time{}, core.Errorf(core.CodeConflict,
 			"node %q does not have the key of the CA, which only voters have", record.Node).
-			WithHint("instar cluster remove %s, then let the machine join again with %s", record.Node, aside.NewDataDir)
+			WithHint("%s, then let the machine join again with %s", core.Command("cluster remove", record.Node),
+				aside.NewDataDir)
 	}
 	if err != nil {
 		return time.Time{}, err

@@ -61,8 +61,8 @@ func certificateRisks(s *core.ClusterStatus, seen seenCertificates, dataDir stri
 		if name == s.Node {
 			flag = "-data-dir " + dataDir
 		}
-		r.Hint = fmt.Sprintf("if the clock of %s is right (it shows %s): %s", s.Node, now.UTC().Format(time.DateOnly),
-			renewalRemedy(&m.Member, flag))
+		r.SetHint(core.Hintf("if the clock of %s is right (it shows %s): %s", s.Node, now.UTC().Format(time.DateOnly),
+			renewalRemedy(&m.Member, flag)))
 
 		switch {
 		case seen[name] != nil && now.Before(seen[name].NotBefore):
@@ -79,9 +79,9 @@ func certificateRisks(s *core.ClusterStatus, seen seenCertificates, dataDir stri
 		case m.Expires.Sub(now) < riskyExpiry:
 			r.Severity = core.SeverityWarning
 			r.Message = fmt.Sprintf("the certificate of %s expires on %s", name, m.Expires.Format(time.DateOnly))
-			r.Hint = "it is renewed automatically while there is a leader; see the log of instard there"
+			r.SetHint(core.Hintf("it is renewed automatically while there is a leader; see the log of instard there"))
 			if !m.Reachable {
-				r.Hint = "start instard there before that day; it then renews the certificate by itself"
+				r.SetHint(core.Hintf("start instard there before that day; it then renews the certificate by itself"))
 			}
 		default:
 			continue
@@ -91,12 +91,12 @@ func certificateRisks(s *core.ClusterStatus, seen seenCertificates, dataDir stri
 	return out
 }
 
-func renewalRemedy(m *core.Member, flag string) string {
+func renewalRemedy(m *core.Member, flag string) core.Hint {
 	if m.Role == core.RoleVoter {
-		return fmt.Sprintf("stop instard on %s, run `instard cluster renew %s` there, and start it again", m.Name, flag)
+		return core.Hintf("stop instard on %s, run `instard cluster renew %s` there, and start it again", m.Name, flag)
 	}
-	return fmt.Sprintf("run `instar cluster remove %s` on a voter, and let %[1]s join again with an empty data "+
-		"directory; keep the old directory, which may have volumes", m.Name)
+	return core.Hintf("run `%s` on a voter, and let %s join again with an empty data "+
+		"directory; keep the old directory, which may have volumes", core.Command("cluster remove", m.Name), m.Name)
 }
 
 // invalidCertificate returns the risk of a status that says that a node's certificate is not valid; nil: there is none.
@@ -122,8 +122,7 @@ func authorityRisks(cluster *core.Cluster, now time.Time) []core.Risk {
 		Code: core.ProblemNodeCertificate, Severity: core.SeverityWarning, Subject: "CA",
 		Message: "the cluster's CA is valid only until " + expires.Format(time.DateOnly) +
 			"; without it, the nodes cannot reach each other",
-		Hint: "`instar cluster certificate renew -ca` replaces it; users must then log in again",
-	}
+	}.WithHint("`%s` replaces it; users must then log in again", core.Command("cluster certificate renew", "-ca"))
 	if expires.Sub(now) < riskyExpiry {
 		r.Severity = core.SeverityCritical
 	}

@@ -101,25 +101,26 @@ func describeFork(node string, fork *core.Fork) string {
 }
 
 // adviseOnFork is the hint of the status. The node itself knows the path of its store.
-func adviseOnFork(node string, fork *core.Fork) string {
-	var commands []string
+func adviseOnFork(node string, fork *core.Fork) core.Hint {
+	var repeats []core.Hint
 	hasOtherRevocations := false
 	for _, lost := range fork.Lost {
 		isOfToken := lost.Verb == string(core.VerbTokenRevoke) && !strings.Contains(lost.Object, "/")
 		if isOfToken {
-			commands = append(commands, "`instar token revoke "+lost.Object+"`")
+			repeats = append(repeats, core.Hintf("`%s`", core.Command("token revoke", lost.Object)))
 		} else if lost.Revocation {
 			hasOtherRevocations = true
 		}
 	}
 	if hasOtherRevocations {
-		commands = append(commands, "the other revocations")
+		repeats = append(repeats, core.Hintf("the other revocations"))
 	}
 
-	hint := "repeat the changes that you still want: store/forked.json in the data directory of " + node +
-		" lists them. Then start instard there: its log names the command that brings the node back with its volumes"
-	if len(commands) > 0 {
-		hint = "revoked credentials are valid again, so first repeat " + english.And(commands) + ". Also " + hint
+	hint := core.Hintf("repeat the changes that you still want: store/forked.json in the data directory of %s lists "+
+		"them. Then start instard there: its log names the command that brings the node back with its volumes", node)
+	if len(repeats) == 0 {
+		return hint
 	}
-	return hint
+	return core.Hintf("revoked credentials are valid again, so first repeat %s. Also %s",
+		core.JoinHints(repeats, " and "), hint)
 }

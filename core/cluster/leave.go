@@ -64,7 +64,9 @@ func (c *Cluster) drainPeer(ctx context.Context, peer mesh.Peer, request leaveRe
 	return struct{}{}, c.updatePeer(ctx, peer, core.VerbNodeDrain, request.Reason,
 		func(tx *state.Tx, m *core.Member) error {
 			if m.Drain == nil {
-				m.Drain = &core.Drain{Since: c.now().UTC(), By: request.Principal, Reason: request.Reason}
+				m.Drain = &core.Drain{
+					Since: c.now().UTC(), By: request.Principal, Reason: request.Reason, Purpose: core.DrainForOperator,
+				}
 				state.Members.Put(tx, m.Name, *m)
 			}
 			return nil
@@ -95,7 +97,7 @@ func (c *Cluster) awaitNoInstances(ctx context.Context) error {
 		case <-ctx.Done():
 			return core.Errorf(core.CodeTimeout, "%s still on node %q: %w",
 				left, c.cfg.Node, ctx.Err()).
-				WithHint("it stays drained; repeat the command to go on, or: instar node drain -undo %s", c.cfg.Node)
+				WithHint("it stays drained; repeat the command to go on, or: %s", core.Command("node drain", "-undo", c.cfg.Node))
 		}
 	}
 }
@@ -112,7 +114,7 @@ func checkNoData(r state.Reader, node string) error {
 
 	return core.Errorf(core.CodeConflict, "node %q still has the data of %s, which its drain does not move",
 		node, english.Some(ids, 3)).WithObject(core.KindMember, node).
-		WithHint("`instar node drain %s -wait` says why. To leave without that data: instar cluster leave", node)
+		WithHint("`%s` says why. To leave without that data: instar cluster leave", core.Command("node drain", node, "-wait"))
 }
 
 // transferTimeout is the timeout for another voter to become the leader.
@@ -128,7 +130,7 @@ func (c *Cluster) transferLeadership(ctx context.Context) error {
 	if err := c.cfg.Raft.TransferLeadership(ctx, ""); err != nil {
 		return core.Errorf(core.CodeUnavailable, "node %q is the leader, and no other voter can take over: %w",
 			c.cfg.Node, err).
-			WithHint("see instar cluster status: another voter must be reachable and up to date")
+			WithHint("see %s: another voter must be reachable and up to date", core.Command("cluster status"))
 	}
 	for c.cfg.Raft.Leader() == "" || c.cfg.Raft.Leader() == c.cfg.Node {
 		select {

@@ -84,6 +84,7 @@ func dnsRisks(s *core.ClusterStatus, add addRisk) {
 	if len(nodes) == 0 {
 		return
 	}
-	add(core.ProblemDNS, core.SeverityWarning, "", dnsHint+"; until then, members use the IPs that they last knew",
+	add(core.ProblemDNS, core.SeverityWarning, "",
+		core.Hintf("%s; until then, members use the IPs that they last knew", dnsHint),
 		"DNS does not resolve %s on %s", english.And(names), english.And(nodes))
 }

@@ -30,7 +30,8 @@ func (c *Cluster) Remove(ctx context.Context, meta core.Meta, node string, force
 	}
 	if c.isAlive(view, node) && !force {
 		return core.Receipt{}, core.Errorf(core.CodeConflict, "node %q is reachable", node).WithObject(core.KindMember, node).
-			WithHint("run this there: instar cluster leave -drain. To remove it anyway: instar cluster remove -force %s", node)
+			WithHint("run this there: instar cluster leave -drain. To remove it anyway: %s",
+				core.Command("cluster remove", "-force", node))
 	}
 	if err := c.checkRemovable(node); err != nil {
 		return core.Receipt{}, err

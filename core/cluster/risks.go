@@ -22,10 +22,10 @@ const (
 // hasGuards says whether instances run that their guards kill without a leader.
 func risks(s *core.ClusterStatus, hasGuards bool) []core.Risk {
 	out := []core.Risk{}
-	add := func(code core.ProblemCode, severity core.Severity, node, hint, format string, args ...any) {
+	add := func(code core.ProblemCode, severity core.Severity, node string, hint core.Hint, format string, args ...any) {
 		out = append(out, core.Risk{
-			Code: code, Severity: severity, Node: node, Message: fmt.Sprintf(format, args...), Hint: hint,
-		})
+			Code: code, Severity: severity, Node: node, Message: fmt.Sprintf(format, args...),
+		}.WithHint("%s", hint))
 	}
 	if s.Leader == "" {
 		message, hint := explainNoLeader(s)
@@ -54,29 +54,32 @@ func risks(s *core.ClusterStatus, hasGuards bool) []core.Risk {
 	versionRisks(s, add)
 	clockRisks(s, add)
 	if s.Recovery != nil && s.Recovery.Approved.IsZero() {
-		add(core.ProblemRecovery, core.SeverityWarning, "", "`instar recovery show` lists what was found",
+		add(core.ProblemRecovery, core.SeverityWarning, "",
+			core.Hintf("`%s` lists what was found", core.Command("recovery show")),
 			"the cluster was restored and changes nothing until the recovery is approved")
 	}
 	core.SortRisks(out)
 	return out
 }
 
-type addRisk func(code core.ProblemCode, severity core.Severity, node, hint, format string, args ...any)
+type addRisk func(
+	code core.ProblemCode, severity core.Severity, node string, hint core.Hint, format string, args ...any,
+)
 
 func memberRisks(m *core.MemberView, hasLeader bool, add addRisk) {
 	name := m.Member.Name
-	remedy := "start instard there again" // without a leader no member can be removed
+	remedy := core.Hintf("start instard there again") // without a leader no member can be removed
 	if hasLeader {
-		remedy = "start it again; if it is lost: instar cluster remove " + name
+		remedy = core.Hintf("start it again; if it is lost: %s", core.Command("cluster remove", name))
 	}
 	if hasWorked := m.Voter || m.API != "" || m.Instances > 0; hasWorked {
-		remedy += "; if it runs, check its network"
+		remedy = core.Hintf("%s; if it runs, check its network", remedy)
 	} else {
-		remedy += "; if it runs, instard check there prints the rule that its firewall lacks"
+		remedy = core.Hintf("%s; if it runs, instard check there prints the rule that its firewall lacks", remedy)
 	}
 	switch {
 	case m.Member.State == core.MemberLeaving:
-		add(core.ProblemMember, core.SeverityNotice, name, "", "%s is leaving: %s", name, m.Member.Reason)
+		add(core.ProblemMember, core.SeverityNotice, name, core.Hint{}, "%s is leaving: %s", name, m.Member.Reason)
 	case m.Member.Fork != nil:
 		add(core.ProblemLogForked, core.SeverityCritical, name, adviseOnFork(name, m.Member.Fork), "%s",
 			describeFork(name, m.Member.Fork))
@@ -84,26 +87,27 @@ func memberRisks(m *core.MemberView, hasLeader bool, add addRisk) {
 		add(core.ProblemNodeDown, core.SeverityNotice, name, remedy, "%s is %s", name, m.Status.Text())
 	case m.Status != nil && m.Status.Flapping:
 		add(core.ProblemNodeDown, core.SeverityWarning, name,
-			"check its network and its load; it is used again when its heartbeats have been steady for a minute",
+			core.Hintf("check its network and its load; it is used again when its heartbeats have been steady for a minute"),
 			"node %s loses its connection again and again", name)
 	case !m.Reachable && m.Status != nil && m.Status.State == core.NodeDown:
 		add(core.ProblemNodeDown, core.SeverityWarning, name, remedy, "node %s is down", name)
 	case !m.Reachable:
 		add(core.ProblemNodeDown, core.SeverityWarning, name, remedy, "node %s cannot be reached", name)
 	case m.Lag > riskyLag:
-		add(core.ProblemMember, core.SeverityWarning, name, "", "%s is %d records behind", name, m.Lag)
+		add(core.ProblemMember, core.SeverityWarning, name, core.Hint{}, "%s is %d records behind", name, m.Lag)
 	}
 	if m.Reachable && !m.Voter && m.Member.Role == core.RoleVoter && m.Member.State == core.MemberActive {
-		add(core.ProblemMember, core.SeverityNotice, name, "",
+		add(core.ProblemMember, core.SeverityNotice, name, core.Hint{},
 			"%s is not a voter yet: it becomes one when it has kept up with the leader for a while", name)
 	}
 	if m.Reachable && m.Voter && m.Replica != nil && !m.Replica.CA {
 		add(core.ProblemMember, core.SeverityWarning, name,
-			"it gets the key from another voter when it becomes the leader; if none has it, no machine can join",
+			core.Hintf("it gets the key from another voter when it becomes the leader; if none has it, no machine can join"),
 			"voter %s does not have the CA's key", name)
 	}
 	if m.Member.Drain != nil {
-		add(core.ProblemNodeDrained, core.SeverityNotice, name, "instar node drain -undo "+name, "%s is drained since %s",
+		add(core.ProblemNodeDrained, core.SeverityNotice, name, core.Command("node drain", "-undo", name).Hint(),
+			"%s is drained since %s",
 			name, m.Member.Drain.Since.Format("2006-01-02 15:04"))
 	}
 }
@@ -111,15 +115,16 @@ func memberRisks(m *core.MemberView, hasLeader bool, add addRisk) {
 func quorumRisks(s *core.ClusterStatus, add addRisk) {
 	switch {
 	case s.Voters == 1:
-		add(core.ProblemSingleVoter, core.SeverityWarning, "", "let two more voters join: instar cluster token create",
+		add(core.ProblemSingleVoter, core.SeverityWarning, "",
+			core.Hintf("let two more voters join: %s", core.Command("cluster token create")),
 			"there is only one voter: if it is lost, the changes since the last snapshot are lost, too")
 	case s.Leader != "" && s.Tolerates == 0:
-		add(core.ProblemQuorum, core.SeverityCritical, "", "start the missing voters again, or let new ones join",
+		add(core.ProblemQuorum, core.SeverityCritical, "", core.Hintf("start the missing voters again, or let new ones join"),
 			"no further voter may fail: %d of %d must agree", s.Quorum, s.Voters)
 	}
 	if s.Voters > 1 && s.Voters%2 == 0 {
 		add(core.ProblemQuorum, core.SeverityNotice,
-			"", "add or remove one", "%d voters tolerate no more failures than %d", s.Voters, s.Voters-1)
+			"", core.Hintf("add or remove one"), "%d voters tolerate no more failures than %d", s.Voters, s.Voters-1)
 	}
 }
 
@@ -138,7 +143,7 @@ func versionRisks(s *core.ClusterStatus, add addRisk) {
 	if len(versions) > 1 {
 		slices.Sort(versions)
 		add(core.ProblemVersions, core.SeverityNotice,
-			"", "finish the upgrade", "several versions of instard are running: %s",
+			"", core.Hintf("finish the upgrade"), "several versions of instard are running: %s",
 			strings.Join(versions, ", "))
 	}
 	for _, m := range s.Members {
@@ -147,7 +152,8 @@ func versionRisks(s *core.ClusterStatus, add addRisk) {
 		}
 	}
 	if len(old) > 0 {
-		add(core.ProblemVersions, core.SeverityNotice, "", "", "stored formats stay at level %d until %s can read newer ones",
+		add(core.ProblemVersions, core.SeverityNotice, "", core.Hint{},
+			"stored formats stay at level %d until %s can read newer ones",
 			s.Level, strings.Join(old, ", "))
 	}
 }
@@ -165,7 +171,7 @@ func clockRisks(s *core.ClusterStatus, add addRisk) {
 		median := replicas[(len(replicas)-1)/2]
 		if offset := r.Clock.Sub(median.Clock); offset.Abs() > riskyOffset {
 			add(core.ProblemClock, core.SeverityWarning,
-				r.Node, "synchronize the clocks, for example with systemd-timesyncd or chrony",
+				r.Node, core.Hintf("synchronize the clocks, for example with systemd-timesyncd or chrony"),
 				"the clock of %s is %s that of %s", r.Node, clock.DescribeOffset(offset), median.Node)
 		}
 	}
@@ -182,43 +188,45 @@ func (c *Cluster) ExplainNoLeader(ctx context.Context) error {
 }
 
 // explainNoLeader says why there is no leader, with a hint that works without one.
-func explainNoLeader(s *core.ClusterStatus) (message, hint string) {
+func explainNoLeader(s *core.ClusterStatus) (message string, hint core.Hint) {
 	if reason, removed := removalReason(s); removed {
 		return fmt.Sprintf("node %s was removed from the cluster (%s)", s.Node, reason),
-			"its instances and proxies keep running: instard teardown ends them; to use the machine again, join with " +
-				aside.NewDataDir
+			core.Hintf("its instances and proxies keep running: instard teardown ends them; to use the machine again, "+
+				"join with %s", aside.NewDataDir)
 	}
 	if own := invalidCertificate(s, s.Node); own != nil {
-		return fmt.Sprintf("%s cannot reach a leader, because %s", s.Node, own.Message), own.Hint
+		return fmt.Sprintf("%s cannot reach a leader, because %s", s.Node, own.Message), own.Advice()
 	}
 
 	// A voter that has shown an invalid certificate runs, so it is not lost.
 	missing := unreachableVoters(s)
 	for _, name := range missing {
 		if other := invalidCertificate(s, name); other != nil && s.Voters-len(missing) < s.Quorum {
-			return fmt.Sprintf("no leader: %d of %d voters must agree, and %s", s.Quorum, s.Voters, other.Message), other.Hint
+			return fmt.Sprintf("no leader: %d of %d voters must agree, and %s", s.Quorum, s.Voters, other.Message),
+				other.Advice()
 		}
 	}
 
 	if other := memberWithLeader(s); other != nil {
 		return fmt.Sprintf("no leader reaches %s, but %s reports the leader %s", s.Node, other.Node, other.Leader),
-			fmt.Sprintf("repeat it in a moment; if it stays so, run `instar cluster status` on %s. If that does not list %s, "+
-				"it was removed and must join again; otherwise `instard check` finds missing firewall rules", other.Node, s.Node)
+			core.Hintf("repeat it in a moment; if it stays so, run `%s` on %s. If that does not list %s, "+
+				"it was removed and must join again; otherwise `instard check` finds missing firewall rules",
+				core.Command("cluster status"), other.Node, s.Node)
 	}
 	if len(missing) == 0 || s.Voters-len(missing) >= s.Quorum {
 		return "no leader: the voters are electing one, or do not reach each other",
-			"repeat it in a moment; if it stays so, check the network between the voters: each must reach the others " +
-				"at their cluster addresses (instard check finds missing firewall rules)"
+			core.Hintf("repeat it in a moment; if it stays so, check the network between the voters: each must reach the " +
+				"others at their cluster addresses (instard check finds missing firewall rules)")
 	}
 	names, do := english.And(missing), english.Plural(len(missing), "does", "do")
 	message = fmt.Sprintf("no leader: %d of %d voters must agree, and %s %s not answer", s.Quorum, s.Voters, names, do)
-	hint = fmt.Sprintf("start instard on %s again, or repair the network; only if they are lost for good: instard "+
+	hint = core.Hintf("start instard on %s again, or repair the network; only if they are lost for good: instard "+
 		`cluster recover on a remaining node (docs/operation/cluster.md, "When most voters are gone")`, names)
 
 	// The name of a lost machine may have gone with it, so the other advice stays.
 	if _, hosts := unresolvedIn(s); len(hosts) > 0 {
 		message += "; DNS does not resolve " + english.And(hosts)
-		hint = dnsHint + ". If that does not help, " + hint
+		hint = core.Hintf("%s. If that does not help, %s", dnsHint, hint)
 	}
 	return message, hint
 }

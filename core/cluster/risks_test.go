@@ -89,7 +89,7 @@ func TestClockRisks(t *testing.T) {
 			s.Members[i].Replica = &core.Replica{Node: s.Members[i].Member.Name, Clock: now.Add(offset)}
 		}
 		var got []string
-		clockRisks(s, func(_ core.ProblemCode, _ core.Severity, _, _, format string, args ...any) {
+		clockRisks(s, func(_ core.ProblemCode, _ core.Severity, _ string, _ core.Hint, format string, args ...any) {
 			got = append(got, fmt.Sprintf(format, args...))
 		})
 		if strings.Join(got, "; ") != want {

@@ -31,7 +31,7 @@ func (c *Cluster) RotateAuthority(ctx context.Context, meta core.Meta) (core.Rec
 		if r := cluster.Rotation; r != nil {
 			return core.Errorf(core.CodeConflict, "a rotation of the CA is in progress since %s",
 				r.Since.Format("2006-01-02 15:04")).
-				WithHint("`instar cluster status` says what it waits for")
+				WithHint("`%s` says what it waits for", core.Command("cluster status"))
 		}
 		old, err := digestOf(cluster.CA[0])
 		if err != nil {
@@ -229,21 +229,22 @@ func rotationRisks(r state.Reader, s *core.ClusterStatus, now time.Time) []core.
 	if !ok || cluster.Rotation == nil {
 		return nil
 	}
-	notice := func(hint, format string, args ...any) []core.Risk {
-		return []core.Risk{{
+	notice := func(hint core.Hint, format string, args ...any) []core.Risk {
+		return []core.Risk{core.Risk{
 			Code: core.ProblemNodeCertificate, Severity: core.SeverityNotice,
-			Message: "the CA is being replaced: " + fmt.Sprintf(format, args...), Hint: hint,
-		}}
+			Message: "the CA is being replaced: " + fmt.Sprintf(format, args...),
+		}.WithHint("%s", hint)}
 	}
-	const unreachable = "an unreachable member gets it when it is back; if it is lost: instar cluster remove NODE"
+	unreachable := core.Hintf("an unreachable member gets it when it is back; if it is lost: %s",
+		core.Command("cluster remove", "NODE"))
 	signing, err := digestOf(cluster.CA[0])
 	if err != nil {
-		return notice("", "%v", err)
+		return notice(core.Hint{}, "%v", err)
 	}
 	if signing == cluster.Rotation.Old {
 		missing := namesOfUnready(s.Members, func(m *core.MemberView) bool { return hasRecord(m, s.Origin, trustSeq(r)) })
 		if len(missing) == 0 {
-			return notice("", "every member trusts the new one, which signs in a moment")
+			return notice(core.Hint{}, "every member trusts the new one, which signs in a moment")
 		}
 		return notice(unreachable, "the old one signs until every member trusts the new one; missing: %s",
 			strings.Join(missing, ", "))
@@ -254,9 +255,10 @@ func rotationRisks(r state.Reader, s *core.ClusterStatus, now time.Time) []core.
 			len(s.Members)-len(missing), len(s.Members), strings.Join(missing, ", "))
 	}
 	if until, clients := clientsOfOldCA(r, cluster.Rotation, now); len(clients) > 0 {
-		return notice("to end that earlier, give them new certificates and revoke these: instar token revoke NAME",
+		return notice(core.Hintf("to end that earlier, give them new certificates and revoke these: %s",
+			core.Command("token revoke", "NAME")),
 			"all members have new certificates; the old one is trusted until %s for the client certificates of %s",
 			until.Format(time.DateOnly), strings.Join(clients, ", "))
 	}
-	return notice("", "the old one will be removed in a moment")
+	return notice(core.Hint{}, "the old one will be removed in a moment")
 }

@@ -86,11 +86,11 @@ func standaloneStatus(out core.ClusterStatus, own core.Replica, address string) 
 		Member: m, Leader: out.Leader == own.Node, Voter: true, Reachable: true, Replica: &own,
 	})
 	countVoters(&out)
-	out.Risks = []core.Risk{{
+	out.Risks = []core.Risk{core.Risk{
 		Code:     core.ProblemSingleVoter,
 		Severity: core.SeverityNotice, Node: own.Node, Message: "this node is standalone: other machines cannot join it",
-		Hint: "`instar cluster init` makes it a cluster; instard needs a cluster block in its configuration for that",
-	}}
+	}.WithHint("`%s` makes it a cluster; instard needs a cluster block in its configuration for that",
+		core.Command("cluster init"))}
 	return out
 }
 

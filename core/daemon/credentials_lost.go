@@ -35,8 +35,8 @@ func (d *Daemon) openCredentials(record *cluster.Record) (*credentials.Store, er
 	case record.Role == core.RoleVoter && len(record.Peers) > 1:
 		return nil, refusal.WithHint("%s. Then %s", adviseToCopyAuthority(d.cfg.DataDir, record), renew)
 	}
-	return nil, refusal.WithHint("run `instar cluster remove %s` on another node, and join again with %s",
-		record.Node, aside.NewDataDir)
+	return nil, refusal.WithHint("run `%s` on another node, and join again with %s",
+		core.Command("cluster remove", record.Node), aside.NewDataDir)
 }
 
 // adviseToCopyAuthority names the command that gets the key of the CA from another voter. The node cannot ask for it,

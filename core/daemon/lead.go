@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 
+	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/cluster/members"
 	"github.com/instarhq/instar/core/daemon/features"
 	"github.com/instarhq/instar/core/deploy/planning"
@@ -58,6 +59,6 @@ func (d *Daemon) startLeader(context.Context) error {
 }
 
 // waiting describes what a service waits for.
-func (d *Daemon) waiting(view *state.View, service string) string {
-	return planning.Waiting(view, service, d.clock.Now())
+func (d *Daemon) waiting(view *state.View, service string) core.Waits {
+	return planning.Waits(view, service, d.clock.Now())
 }

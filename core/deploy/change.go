@@ -16,9 +16,10 @@ import (
 // Change makes a set the desired state, in one transaction for all of its services. Applies, commits from Git, patches,
 // returns to checkpoints, copies of environments and new values of secrets are all a Change.
 type Change struct {
-	Meta   core.Meta // its verb says how policies see the change: see changeKinds
-	Set    core.Set
-	Reason string // of the rollouts
+	Meta    core.Meta // its verb says how policies see the change: see changeKinds
+	Set     core.Set
+	Reason  string              // of the rollouts
+	Request core.RolloutRequest // has the facts of Reason; zero: no logic needs them
 	// Derived says that instar has made the set from stored revisions, so it skips the stage complete.
 	Derived bool
 	// Signatures of the artifacts that are newer than the stored ones. The stage complete searches them.

@@ -177,7 +177,7 @@ func (e *Engine) planSpec(r state.Reader, d *core.Declared) (core.ServicePlan, e
 	}
 	if svc.Deleting {
 		return sp, core.Errorf(core.CodeConflict, "service %q is being deleted", d.Name).WithObject(core.KindService, d.Name).
-			WithHint("wait until `instar service show %s` no longer finds it, then apply again", d.Name)
+			WithHint("wait until `%s` no longer finds it, then apply again", core.Command("service show", d.Name))
 	}
 	sp.From, sp.Action, sp.To, sp.FromCount = svc.Revision, core.ActionUpdate, svc.Revisions+1, svc.Count
 	wanted, _ := state.Revisions.Get(r, core.RevisionID(d.Name, svc.Revision))

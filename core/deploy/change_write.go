@@ -20,7 +20,8 @@ func beginRollouts(_ context.Context, a *attempt) error {
 	for _, i := range a.asked.Order() {
 		d := &a.Set.Services[i]
 		start := rollout.Start{
-			Kind: core.RolloutDeploy, Reason: a.Reason, Author: a.Meta.Principal, Environment: together[d.Name],
+			Kind: core.RolloutDeploy, Reason: a.Reason, Request: a.Request, Author: a.Meta.Principal,
+			Environment: together[d.Name],
 		}
 		begun, err := applyService(w, a.tx, d, &a.plan.Services[i], a.Set.Configs, start)
 		if err != nil {

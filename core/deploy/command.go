@@ -156,7 +156,7 @@ func (s *ServiceTx) Rollback(to int) (rollout.Change, error) {
 	planning.AddGoals(s.Tx, s.View, history)
 	planning.AddSpec(s.Tx, s.View, to)
 	s.View.LacksRoom = planning.LacksRoom(s.Tx, service)
-	c, err := rollout.Rollback(*s.View, to, history, by.Describe("rollback"), s.engine.now())
+	c, err := rollout.Rollback(*s.View, to, history, by.Request(core.RolloutForRollback), s.engine.now())
 	if err != nil {
 		return c, err
 	}

@@ -62,7 +62,7 @@ func checkRemovable(ctx context.Context, r state.Reader, is *core.Environment, s
 	for _, service := range is.Services {
 		if id := state.CurrentRollout(r, service); id != "" && !services {
 			return core.Errorf(core.CodeConflict, "environment %q cannot be removed now: rollout %s is in progress", name, id).
-				WithObject(core.KindEnvironment, name).WithHint("wait until it has ended: instar rollout watch %s", id)
+				WithObject(core.KindEnvironment, name).WithHint("wait until it has ended: %s", core.Command("rollout watch", id))
 		}
 	}
 	return nil

@@ -61,7 +61,7 @@ func (e *Engine) rollBackTogether(
 	}
 
 	w := planning.NewWriter(e.now())
-	back, err := changeBack(tx, w, &is, asked.Requester.Describe("rollback"), asked)
+	back, err := changeBack(tx, w, &is, asked)
 	if err != nil {
 		return applied, err
 	}
@@ -93,9 +93,10 @@ func (e *Engine) rollBackTogether(
 // changeBack aborts the newest deploy of an environment, or begins rollouts to the revisions that it has replaced. It
 // returns the services that change, and adds them to the proposal.
 func changeBack(
-	tx *state.Tx, w *planning.Writer, is *core.Environment, reason string, asked *admission.Proposal,
+	tx *state.Tx, w *planning.Writer, is *core.Environment, asked *admission.Proposal,
 ) (map[string]bool, error) {
 	back, begun := map[string]bool{}, false
+	request := asked.Requester.Request(core.RolloutForRollback)
 	for _, deploy := range newestDeploy(tx, is) {
 		view, exists := planning.View(tx, deploy.Service, tx.Seq())
 		if !exists || view.Service.Deleting || view.Rollout == nil {
@@ -107,13 +108,13 @@ func changeBack(
 		action := core.ActionNone // an abort
 		switch current := view.Rollout; {
 		case current.ID() == deploy.ID() && !current.Phase.Done():
-			change, err = rollout.Abort(view, reason)
+			change, err = rollout.Abort(view, request.Text())
 		case deploy.From == 0 || view.Service.Active != deploy.To || !current.Phase.Done():
 			continue // it has nothing to go back to, or is there already
 		default:
 			action, begun = core.ActionReturn, true
 			change, err = rollout.Begin(view, rollout.Start{
-				To: deploy.From, Count: view.Service.Count, Kind: core.RolloutRollback, Reason: reason,
+				To: deploy.From, Count: view.Service.Count, Kind: core.RolloutRollback, Reason: request.Text(), Request: request,
 				Environment: &core.EnvironmentRollout{Name: is.Name, Number: is.Rollouts + 1},
 			}, w.Now)
 		}
@@ -144,7 +145,8 @@ func checkRollsBackAlone(r state.Reader, service string) error {
 		if len(is.Services) > 1 && slices.Contains(is.Services, service) {
 			return core.Errorf(core.CodeConflict, "service %q switches together with the other services of environment %q",
 				service, name).
-				WithObject(core.KindEnvironment, name).WithHint("roll all of them back: `instar rollback -environment %s`", name)
+				WithObject(core.KindEnvironment, name).WithHint("roll all of them back: `%s`",
+				core.Command("rollback", "-environment", name))
 		}
 	}
 	return nil

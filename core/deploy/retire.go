@@ -51,7 +51,7 @@ func checkRetirable(r state.Reader, caller identity.Caller, service string) erro
 	}
 	if id := state.CurrentRollout(r, service); id != "" {
 		return core.Errorf(core.CodeConflict, "rollout %s is in progress, and may need the old revision", id).
-			WithObject(core.KindRollout, id).WithHint("wait until it has ended: instar rollout watch %s", id)
+			WithObject(core.KindRollout, id).WithHint("wait until it has ended: %s", core.Command("rollout watch", id))
 	}
 	return nil
 }

@@ -24,11 +24,11 @@ func (e *Engine) Plan(ctx context.Context, meta core.Meta, set core.Set) (core.P
 func (e *Engine) Apply(
 	ctx context.Context, meta core.Meta, set core.Set, expect map[string]uint64,
 ) (core.Applied, error) {
-	reason := "apply"
+	request := core.RolloutRequest{Action: core.RolloutForApply}
 	if by := admission.RequesterOf(ctx, meta); by.Reason != "" {
-		reason = by.Describe(reason)
+		request = by.Request(core.RolloutForApply)
 	}
-	return e.Submit(ctx, Change{Meta: meta, Set: set, Reason: reason, Expect: expect})
+	return e.Submit(ctx, Change{Meta: meta, Set: set, Reason: request.Text(), Request: request, Expect: expect})
 }
 
 // Rollback rolls a service back to revision to; 0: undoes the newest deploy. Before the end of a rollout's bake it is
@@ -85,7 +85,7 @@ func (e *Engine) ReplaceInstance(ctx context.Context, meta core.Meta, instance s
 		case inst.Reason != "":
 			return nil // it is being replaced already
 		}
-		inst.Reason = fmt.Sprintf("replacement requested by %s", meta.Principal)
+		inst.AskReplacement(fmt.Sprintf("replacement requested by %s", meta.Principal))
 		state.Instances.Put(tx, instance, inst)
 		return nil
 	})
@@ -112,7 +112,7 @@ func (e *Engine) Restart(ctx context.Context, meta core.Meta, service string) (c
 			if inst.Revision != s.View.Service.Active || inst.Desired != core.DesiredRun || inst.Reason != "" || inst.Waits {
 				continue
 			}
-			inst.Reason = "restart requested by " + meta.Principal
+			inst.AskReplacement("restart requested by " + meta.Principal)
 			state.Instances.Put(s.Tx, inst.ID, *inst)
 		}
 		if s.Tx.Size() > core.MaxTxnBytes {

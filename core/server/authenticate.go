@@ -61,7 +61,7 @@ func (s *server) bearer(text string) (identity.Caller, error) {
 	sent, err := token.ParseAPI(text)
 	if err != nil {
 		e, _ := core.AsError(err)
-		return anonymous, core.Errorf(core.CodeDenied, "%s", err.Error()).WithHint("%s", e.Hint)
+		return anonymous, core.Errorf(core.CodeDenied, "%s", err.Error()).WithHint("%s", e.Advice())
 	}
 	stored, known := state.Tokens.Get(s.State.View(), sent.ID)
 	if !sent.Secret.Matches(stored.Secret) || !known {
@@ -85,7 +85,7 @@ func (s *server) certificate(leaf *x509.Certificate) (identity.Caller, error) {
 	stored, known := state.Tokens.Get(s.State.View(), id)
 	if !known || stored.Secret != "" {
 		return anonymous, core.Errorf(core.CodeDenied, "the client certificate has been revoked").
-			WithHint("an administrator can issue another one: instar token create NAME -certificate")
+			WithHint("an administrator can issue another one: %s", core.Command("token create", "NAME", "-certificate"))
 	}
 	return s.callerOf(stored, "client certificate")
 }

@@ -256,7 +256,7 @@ func (f *Forwarding) leaderTimeout() time.Duration {
 
 func (f *Forwarding) errNoLeader() error {
 	return core.Errorf(core.CodeNotLeader, "node %q knows no leader: too few voters reach each other", f.Node).
-		WithHint("instar cluster status; the request may be repeated")
+		WithHint("%s; the request may be repeated", core.Command("cluster status"))
 }
 
 // explainNoLeader returns an error with the reason why there is no leader, and advice.

@@ -34,5 +34,5 @@ func (f *Forwarding) checkLeaderKnows(leader string, r *http.Request, answer *bu
 	}
 	return core.Errorf(core.CodeUnsupported, "the leader %s has version %s and does not know %s; node %s has version %s",
 		leader, other.Version, what, f.Node, own.Version).WithObject(core.KindNode, leader).
-		WithHint("upgrade instard on %s; `instar cluster status` shows the versions of all nodes", leader)
+		WithHint("upgrade instard on %s; `%s` shows the versions of all nodes", leader, core.Command("cluster status"))
 }

@@ -25,6 +25,8 @@ type Problem struct { //nolint:errname // the RFC's name, which the OpenAPI docu
 	Code   core.Code `json:"code" doc:"Stable, for programs" example:"conflict"`
 	Object string    `json:"object,omitempty" doc:"kind/id of the object that it is about"`
 	Hint   string    `json:"hint,omitempty" doc:"What to do about it"`
+	// Remedies has at least the commands for which the console has a page.
+	Remedies *core.Remedies `json:"remedies,omitempty" doc:"Commands of the client that the hint names"`
 	// RetryAfter repeats the header of that name, in seconds.
 	RetryAfter int `json:"retry_after,omitempty"`
 }
@@ -63,7 +65,7 @@ func newProblem(e *core.Error, detail string) *Problem {
 	}
 	p := &Problem{
 		Type: "about:blank", Title: http.StatusText(status), Status: status, Code: e.Code, Detail: detail,
-		Object: e.Object, Hint: e.Hint,
+		Object: e.Object, Hint: e.Hint, Remedies: e.Remedies,
 	}
 	if e.RetryAfter > 0 {
 		p.RetryAfter = max(1, int(e.RetryAfter.Seconds()))

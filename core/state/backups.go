@@ -35,23 +35,24 @@ func LastBackup(r Reader, vol *core.Volume) time.Time {
 
 // FirstBackupHint says how a volume gets its first backup. It is empty if the volume has one, or if the operator saves
 // it in another way.
-func FirstBackupHint(r Reader, vol *core.Volume) string {
+func FirstBackupHint(r Reader, vol *core.Volume) core.Hint {
 	for _, s := range Schedules.All(r) {
 		isAccepted := s.Accepted != nil && slices.Contains(s.Accepted.Volumes, vol.ID())
 		if s.Volumes && (vol.Source == "" || isAccepted) {
-			return ""
+			return core.Hint{}
 		}
 	}
 
 	switch repository, err := BackupRepository(r); {
 	case err != nil:
-		return "instar backup init ADDRESS, then instar backup schedule NAME -at @daily"
+		return core.Hintf("%s, then %s", core.Command("backup init", "ADDRESS"),
+			core.Command("backup schedule", "NAME", "-at", "@daily"))
 	case repository.Excludes(vol.ID()) || !LastBackup(r, vol).IsZero():
-		return ""
+		return core.Hint{}
 	case repository.Paused:
-		return "instar backup resume, then instar backup create"
+		return core.Hintf("%s, then %s", core.Command("backup resume"), core.Command("backup create"))
 	}
-	return "instar backup create"
+	return core.Command("backup create").Hint()
 }
 
 // LastDrill returns what the drills have found out about a service that exists.

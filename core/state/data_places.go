@@ -21,12 +21,11 @@ func DataOf(r Reader, service string, measured []core.VolumeReplicaView, now tim
 			})
 		}
 		if taken, has := repository.Saved[vol.ID()]; has {
-			backup := core.DataPlace{
-				Kind: core.DataBackup, Taken: taken, Command: "instar backup restore " + DeclaredName(r, service),
-			}
+			backup := core.DataPlace{Kind: core.DataBackup, Taken: taken}
+			backup.SetCommand(core.Command("backup restore", DeclaredName(r, service)))
 			if fallback := repository.Fallbacks[vol.ID()]; fallback.Damaged.Equal(taken) {
 				backup.Taken = fallback.Time
-				backup.Command += " -from " + fallback.Backup
+				backup.SetCommand(core.Command("backup restore", DeclaredName(r, service), "-from", fallback.Backup))
 			}
 			data.Places = addVolume(data.Places, vol.Name, backup)
 		}
@@ -72,7 +71,7 @@ func copyPlaces(r Reader, service string, measured []core.VolumeReplicaView, now
 		case !hasCopies:
 			p.Trouble = "the service declares no copies"
 		case p.Trouble == "" && !isCopying(r, &g):
-			p.Command = "instar volume failover " + service
+			p.SetCommand(core.Command("volume failover", service))
 		}
 		for _, name := range replica.Volumes {
 			if name.Service == service {
@@ -104,7 +103,7 @@ func snapshotPlaces(r Reader, service string) (places []core.DataPlace) {
 			p.Kind = core.DataSetAside
 		}
 		if p.Trouble == "" {
-			p.Command = "instar volume restore " + DeclaredName(r, service) + " " + s.Name
+			p.SetCommand(core.Command("volume restore", DeclaredName(r, service), s.Name))
 		}
 
 		for _, c := range s.Volumes {

@@ -39,8 +39,8 @@ func CheckNotReverted(r Reader, service string) *core.Error {
 	case !slices.ContainsFunc(newer, answers):
 		return err.WithHint("to get the newer data, bring node %s back; %s", newer[0].Node, accept)
 	}
-	return err.WithHint("to go on with the newer data: `instar volume failover %s`; %s. Each sets the other data aside",
-		g.Service, accept)
+	return err.WithHint("to go on with the newer data: `%s`; %s. Each sets the other data aside",
+		core.Command("volume failover", g.Service), accept)
 }
 
 // ReportRevert is how the node of some volumes tells the leader that a copy is newer.

@@ -23,6 +23,7 @@ func TestLeaderChange(t *testing.T) {
 	check(t, err)
 	b := startBrowser(t)
 	atLeader := b.open(t, c.console(leader)+"#token="+c.admin)
+	atLeader.click("Show load and revisions")
 	atLeader.see("shop healthy 1 / 1")
 	atFollower := b.open(t, c.console((leader+1)%3)+"#token="+c.admin)
 	atFollower.visit("services/shop")

@@ -97,7 +97,7 @@ func TestMap(t *testing.T) {
 	c.instar(t, "node", "drain", "-undo", "n3")
 
 	shop := service{Name: "shop", Version: "1", Count: 4, Port: freePort(t)}
-	checkout := service{Name: "checkout", Version: "1", Count: 3, Env: "ORDERS = service.orders.address"}
+	checkout := service{Name: "checkout", Version: "1", Count: 3, Port: shop.Port, Env: "ORDERS = service.orders.address"}
 	ensemble := strings.Replace(fmt.Sprintf(ensembleService, 1), "allow_together = true", "", 1)
 	elected := filepath.Join(c.dir, "elected")
 	ensemble = strings.Replace(ensemble, "= pg-2", "= $(cat "+elected+")", 1)
@@ -106,17 +106,22 @@ func TestMap(t *testing.T) {
 	for _, name := range []string{"orders", "pg-1", "pg-2", "pg-3"} {
 		c.writeRows(t, name, "first")
 	}
-	c.initBackups(t)
-	c.instar(t, "backup", "create")
 
 	b := startBrowser(t)
 	p := b.open(t, c.console(0)+"#token="+c.admin)
+	p.see("no backup has the data of")
+	c.initBackups(t)
+	c.instar(t, "backup", "create")
+	p.see("Nothing needs your attention")
+	p.saveToGallery()
 	c.awaitAgreement(p)
-	p.see("pg-2 healthy r1 primary")
+	p.see("pg-2 healthy r1 primary", "Memory", "Disk")
 
 	p.eval(`document.querySelector('[aria-label="Select orders"]').focus()`)
 	p.do(chromedp.KeyEvent(kb.Enter))
 	p.see("Is called by checkout", "checkout healthy calls orders")
+	p.await(`document.querySelector('.wire.is-caller').parentElement.innerText.startsWith('checkout')`)
+	p.saveToGallery()
 	p.checkLayouts()
 	p.do(chromedp.KeyEvent(kb.Enter))
 	p.seeNo("calls orders")
@@ -147,6 +152,8 @@ func TestMap(t *testing.T) {
 	p.see("orders healthy would pause", "checkout healthy would miss orders", "shop healthy would go on", "orders: up to")
 	p.checkLayouts()
 	p.screenshot("loss", "dark")
+	p.see("n2 if lost")
+	c.checkOtherWords(t, b, p, "?node=n2")
 	p.click("Select n2")
 
 	check(t, c.Nodes[1].Kill())
@@ -159,7 +166,10 @@ func TestMap(t *testing.T) {
 			p.see(program[0] + " healthy r1 primary")
 		}
 	}
-	p.see("n2 down", "orders down", "shop healthy", "Customers miss", "checkout calls orders", "Recover orders")
+	p.see("n2 down", "orders down", "shop healthy", "Customers may get errors from checkout", "checkout calls orders",
+		"Recover orders")
+	p.seeNo("Customers miss") // orders has no route
+	c.checkOtherWords(t, b, p, "")
 	c.awaitAgreement(p)
 	p.screenshot("incident", "light")
 	p.checkLayouts()

@@ -222,18 +222,19 @@ func decodeProblem(resp *http.Response) error {
 		return core.Errorf(core.CodeUnavailable, "the answer %s broke off: %w", resp.Status, err)
 	}
 	var p struct {
-		Detail     string    `json:"detail"`
-		Code       core.Code `json:"code"`
-		Object     string    `json:"object"`
-		Hint       string    `json:"hint"`
-		RetryAfter int       `json:"retry_after"`
+		Detail     string         `json:"detail"`
+		Code       core.Code      `json:"code"`
+		Object     string         `json:"object"`
+		Hint       string         `json:"hint"`
+		Remedies   *core.Remedies `json:"remedies"`
+		RetryAfter int            `json:"retry_after"`
 	}
 	if json.Unmarshal(data, &p) != nil || p.Code == "" {
 		return core.Errorf(core.CodeInternal, "the daemon answered %s", resp.Status).
 			WithHint("is this the address of an instard?")
 	}
 	return &core.Error{
-		Code: p.Code, Message: p.Detail, Object: p.Object, Hint: p.Hint,
+		Code: p.Code, Message: p.Detail, Object: p.Object, Hint: p.Hint, Remedies: p.Remedies,
 		RetryAfter: time.Duration(p.RetryAfter) * time.Second,
 	}
 }

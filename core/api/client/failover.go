@@ -147,7 +147,7 @@ func (r *roster) choose(ctx context.Context) (_ *visit, isFresh bool, _ error) {
 		return nil, false, ctx.Err()
 	}
 	if e, ok := core.AsError(best.err); ok {
-		return nil, false, core.Errorf(e.Code, "%w; no other member can be used, either", e).WithHint("%s", e.Hint)
+		return nil, false, core.Errorf(e.Code, "%w; no other member can be used, either", e).WithHint("%s", e.Advice())
 	}
 	return r.begin(best), true, best.err
 }

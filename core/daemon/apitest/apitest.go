@@ -154,7 +154,7 @@ func (f *Fixture) newAPI(keys *secrets.Service) features.API {
 			Unread: func(context.Context) []core.Risk { return nil },
 		},
 		Engine: f.Ops, Nodes: f.Ops, Tasks: &tasks.Commands{State: f.State, Engine: f.Ops.Engine, Now: time.Now},
-		Waiting: func(*state.View, string) string { return "" }, Output: logSource{}, SecretKeys: keys,
+		Waiting: func(*state.View, string) core.Waits { return nil }, Output: logSource{}, SecretKeys: keys,
 		Measured: features.Measured{Load: f.load, Query: queryMetrics, Interim: noVerdict},
 	}
 }

@@ -32,7 +32,7 @@ type API struct {
 	Engine     Engine
 	Tasks      deployapi.TaskCommands
 	Nodes      clusterapi.NodeCommands
-	Waiting    func(v *state.View, service string) string // what the planner of a service waits for
+	Waiting    func(v *state.View, service string) core.Waits // what the planner of a service waits for
 	Output     deployapi.Output
 	SecretKeys deployapi.SecretKeys
 	Measured   Measured

@@ -69,7 +69,7 @@ func (r *run) rehearse(ctx context.Context, running []string) error {
 
 func errOldBackup(why string) error {
 	return core.Errorf(core.CodeConflict, "the change does not fit the backup: %s", why).
-		WithHint("if production has changed since: instar backup create")
+		WithHint("if production has changed since: %s", core.Command("backup create"))
 }
 
 // checkBackupFits refuses to rehearse another change than production would get.

@@ -3,7 +3,6 @@ package patch
 import (
 	"hash/fnv"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -107,14 +106,7 @@ func InWindow(windows []core.PolicyWindow, at time.Time) (is bool, begins time.T
 
 // AgeReason is the reason for replacements because of age.
 func AgeReason(spec *core.PatchSpec) string {
-	return ageReason + spec.AgeText()
-}
-
-const ageReason = "instances become no older than "
-
-// IsRenewal reports whether a rollout was begun because of the age of instances.
-func IsRenewal(r *core.Rollout) bool {
-	return r.Author == Principal && strings.HasPrefix(r.Reason, ageReason)
+	return "instances become no older than " + spec.AgeText()
 }
 
 // IsReplacing reports whether instances are being replaced: one by one for any reason, or by a rollout because of their

@@ -108,7 +108,7 @@ func TestBalanceComesToAnEnd(t *testing.T) {
 			m := Movable{ID: fmt.Sprint("i", i), Request: web(1, cpu[service]*100, 0)}
 			m.Service = fmt.Sprint("s", service)
 			on := rapid.SampledFrom(all).Draw(t, "on")
-			if c := (&candidate{target: &on, used: new(l.used[on.Key])}); c.shortage(m.Resources) != "" {
+			if c := (&candidate{target: &on, used: new(l.used[on.Key])}); c.shortage(m.Resources).exists() {
 				continue
 			}
 			l.Set(m.ID, Claim{Key: on.Key, Service: m.Service, Revision: 1, Resources: m.Resources})

@@ -11,12 +11,13 @@ import (
 // Target is a compute target that could get instances.
 type Target struct {
 	Key
-	Healthy  bool
-	Reason   string            // why it is not healthy
-	Closed   string            // why its node takes no new instances: "draining"; empty: it takes them
-	Labels   map[string]string // of the node
-	Version  string            // of the driver
-	Capacity core.Resources    // 0: unknown, no limit
+	Healthy    bool
+	Reason     string            // why it is not healthy
+	IsStarting bool              // it is not healthy only because its driver has not answered yet
+	Closed     string            // why its node takes no new instances: "draining"; empty: it takes them
+	Labels     map[string]string // of the node
+	Version    string            // of the driver
+	Capacity   core.Resources    // 0: unknown, no limit
 }
 
 // Request asks for places for instances of one revision.
@@ -55,16 +56,22 @@ type Volume struct {
 // Place returns places for as many instances of the request as there is room for. If some have none, why describes the
 // shortage of each target. The ledger does not change: the caller calls Set for the places that it uses.
 func (l *Ledger) Place(req Request, targets []Target) (places []Key, why string) {
+	places, refusal := l.PlaceOrRefuse(req, targets)
+	return places, refusal.Text
+}
+
+// PlaceOrRefuse is Place for a caller that compares refusals.
+func (l *Ledger) PlaceOrRefuse(req Request, targets []Target) (places []Key, refusal Refusal) {
 	candidates := l.candidates(&req, targets)
 	for len(places) < req.Count {
 		best := pickBest(candidates, req.Resources)
 		if best == nil {
-			return places, explainRefusal(&req, len(places), candidates, targets)
+			return places, refuse(&req, len(places), candidates, targets)
 		}
 		best.add(req.Resources, 1)
 		places = append(places, best.target.Key)
 	}
-	return places, ""
+	return places, Refusal{}
 }
 
 // candidate is a target with its usage after the places found so far.
@@ -163,7 +170,7 @@ func (r *Request) isFor(t *Target) bool {
 func pickBest(candidates []*candidate, need core.Resources) *candidate {
 	var best *candidate
 	for _, c := range candidates {
-		if (best == nil || c.compare(best, need) < 0) && c.shortage(need) == "" {
+		if (best == nil || c.compare(best, need) < 0) && !c.shortage(need).exists() {
 			best = c
 		}
 	}
@@ -202,17 +209,22 @@ func freeShare(capacity, used int64) float64 {
 	return float64(capacity-used) / float64(capacity)
 }
 
-// shortage describes which resource is too small for one more instance; empty if there is room.
-func (c *candidate) shortage(need core.Resources) string {
+// shortage returns the resource that is too small for one more instance.
+func (c *candidate) shortage(need core.Resources) shortage {
 	limit := c.target.Capacity
 	switch {
 	case need.CPU > 0 && limit.CPU > 0 && c.used.CPU+need.CPU > limit.CPU:
-		return fmt.Sprintf("cpu: %d needed, %d of %d free", need.CPU, max(0, limit.CPU-c.used.CPU), limit.CPU)
+		return shortage{
+			resource: "cpu", needed: fmt.Sprint(need.CPU), free: fmt.Sprint(max(0, limit.CPU-c.used.CPU)),
+			limit: fmt.Sprint(limit.CPU),
+		}
 	case need.Memory > 0 && limit.Memory > 0 && c.used.Memory+need.Memory > limit.Memory:
-		return fmt.Sprintf("memory: %s needed, %s of %s free",
-			formatMiB(need.Memory), formatMiB(max(0, limit.Memory-c.used.Memory)), formatMiB(limit.Memory))
+		return shortage{
+			resource: "memory", needed: formatMiB(need.Memory), free: formatMiB(max(0, limit.Memory-c.used.Memory)),
+			limit: formatMiB(limit.Memory),
+		}
 	}
-	return ""
+	return shortage{}
 }
 
 func formatMiB(n int64) string { return fmt.Sprintf("%dMiB", n>>20) }

@@ -134,7 +134,7 @@ func TestPlaceProperties(t *testing.T) {
 				if over || tt.Capacity.Memory > 0 && used.Memory > tt.Capacity.Memory && req.Resources.Memory > 0 {
 					t.Fatalf("%s has %+v and gave %+v", tt.Key, tt.Capacity, used)
 				}
-				if why != "" && (&candidate{target: tt, used: &used}).shortage(req.Resources) == "" {
+				if why != "" && !(&candidate{target: tt, used: &used}).shortage(req.Resources).exists() {
 					t.Fatalf("%s has room, but: %s", tt.Key, why)
 				}
 			}

@@ -3,20 +3,40 @@ package place
 import (
 	"cmp"
 	"fmt"
-	"regexp"
+	"hash/fnv"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/instarhq/instar/sdk/kit/english"
 	"github.com/instarhq/instar/sdk/kit/setting"
 )
 
-// explainRefusal describes why some instances have no place: "wanted 3, room for 1: n1/local: cpu: …".
-func explainRefusal(req *Request, placed int, candidates []*candidate, targets []Target) string {
+// Refusal says why some instances have no place; zero: all have one.
+type Refusal struct {
+	Text string // "wanted 3, room for 1: n1/local: cpu: …"
+	// Causes is the same for refusals that differ only in how much room there is. That changes with each instance that
+	// is placed.
+	Causes string
+}
+
+func refuse(req *Request, placed int, candidates []*candidate, targets []Target) Refusal {
+	hash := fnv.New64a()
+	_, _ = hash.Write([]byte(listCauses(req, candidates, targets, shortage.describeNeed)))
+
+	causes := listCauses(req, candidates, targets, shortage.describe)
+	return Refusal{
+		Text:   fmt.Sprintf("wanted %d, room for %d: %s", req.Count, placed, causes),
+		Causes: strconv.FormatUint(hash.Sum64(), 36),
+	}
+}
+
+// listCauses says why each target takes no further instance.
+func listCauses(req *Request, candidates []*candidate, targets []Target, describe func(shortage) string) string {
 	const most = 5 // targets in the message
 	var causes []string
 	for _, c := range candidates {
-		causes = append(causes, c.target.String()+": "+c.shortage(req.Resources))
+		causes = append(causes, c.target.String()+": "+describe(c.shortage(req.Resources)))
 	}
 	for i := range targets {
 		if t := &targets[i]; !t.Healthy && req.isFor(t) {
@@ -39,15 +59,7 @@ func explainRefusal(req *Request, placed int, candidates []*candidate, targets [
 	case excluded != "":
 		causes = append(causes, fmt.Sprintf("of %s %s", english.Count(nodes, "node"), excluded))
 	}
-	return fmt.Sprintf("wanted %d, room for %d: %s", req.Count, placed, strings.Join(causes, "; "))
-}
-
-// amounts matches the figures in a refusal that change with each instance that is placed.
-var amounts = regexp.MustCompile(`^wanted \d+, room for \d+|\w+ of \w+ free`)
-
-// HasSameCauses reports whether two refusals differ at most in how much room there is.
-func HasSameCauses(a, b string) bool {
-	return amounts.ReplaceAllString(a, "") == amounts.ReplaceAllString(b, "")
+	return strings.Join(causes, "; ")
 }
 
 // countExclusions counts the nodes that must not get instances, by reason: "2 lack rack=a, 1 is draining". A node
@@ -81,4 +93,19 @@ func countExclusions(req *Request, targets []Target) (text string, nodes int) {
 		parts[i] = english.CountOf(counts[w], w.one, w.several)
 	}
 	return strings.Join(parts, ", "), len(byNode)
+}
+
+// shortage is a resource of which a target has too little; zero: it has enough of all.
+type shortage struct {
+	resource string // "cpu" or "memory"
+	// The amounts are formatted with their unit.
+	needed, free, limit string
+}
+
+func (s shortage) exists() bool { return s.resource != "" }
+
+func (s shortage) describeNeed() string { return s.resource + ": " + s.needed + " needed" }
+
+func (s shortage) describe() string {
+	return s.describeNeed() + ", " + s.free + " of " + s.limit + " free"
 }

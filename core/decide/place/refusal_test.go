@@ -8,10 +8,10 @@ import (
 )
 
 func TestCausesOfRefusals(t *testing.T) {
-	refusal := func(cpu int64, edit func(*Request)) string {
+	refusal := func(cpu int64, edit func(*Request)) Refusal {
 		req := web(1, 500, 0)
 		edit(&req)
-		_, why := NewLedger().Place(req, []Target{target("n2", "local", cpu, 0)})
+		_, why := NewLedger().PlaceOrRefuse(req, []Target{target("n2", "local", cpu, 0)})
 		return why
 	}
 	plain := func(*Request) {}
@@ -21,14 +21,14 @@ func TestCausesOfRefusals(t *testing.T) {
 		r.Constraints = []core.Constraint{{Attribute: "node.name", Operator: core.ConstraintEqual, Values: []string{"n1"}}}
 	})
 
-	if !strings.Contains(pinned, "lacks node.name=n1") {
+	if !strings.Contains(pinned.Text, "lacks node.name=n1") {
 		t.Errorf("the constraint is not named: %s", pinned)
 	}
-	if a, b := refusal(100, plain), refusal(200, plain); a == b || !HasSameCauses(a, b) {
+	if a, b := refusal(100, plain), refusal(200, plain); a.Text == b.Text || a.Causes != b.Causes {
 		t.Errorf("only the room differs: %q, %q", a, b)
 	}
-	for _, other := range []string{pinned, refusal(100, plain)} {
-		if volume := refusal(1000, withVolume); HasSameCauses(volume, other) {
+	for _, other := range []Refusal{pinned, refusal(100, plain)} {
+		if volume := refusal(1000, withVolume); volume.Causes == other.Causes {
 			t.Errorf("the causes differ: %q, %q", volume, other)
 		}
 	}

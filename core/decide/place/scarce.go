@@ -19,8 +19,7 @@ func (l *Ledger) Scarce(req Request, targets []Target) string {
 		}
 	}
 	for _, c := range l.candidates(&req, targets) {
-		what, _, _ := strings.Cut(c.shortage(req.Resources), ":")
-		add(what, c.target.Node)
+		add(c.shortage(req.Resources).resource, c.target.Node)
 	}
 	for i := range targets {
 		if t := &targets[i]; !t.Healthy && req.isFor(t) {

@@ -18,12 +18,12 @@ type Finding struct {
 	Severity core.Severity
 	Summary  string // a clause without details
 	Message  string
-	Hint     string
+	Hint     core.Hint
 }
 
 // Judge returns the findings about a repository, the worst first.
 func Judge(r *core.BackupRepository, now time.Time) (all []Finding) {
-	addFailure := func(action core.BackupAction, severity core.Severity, summary, subject, hint string) {
+	addFailure := func(action core.BackupAction, severity core.Severity, summary, subject string, hint core.Hint) {
 		if f, fails := r.Failing[action]; fails {
 			all = append(all, Finding{
 				Code: core.ProblemBackupFails, About: string(action), Severity: severity, Summary: summary, Hint: hint,
@@ -31,15 +31,17 @@ func Judge(r *core.BackupRepository, now time.Time) (all []Finding) {
 			})
 		}
 	}
-	const resume = "unless this cluster is a trial: instar backup resume"
+	resume := core.Hintf("unless this cluster is a trial: %s", core.Command("backup resume"))
 
 	addFailure(core.BackupCheck, core.SeverityCritical, "the check of the repository fails",
-		"the check of the backups fails", "`instar backup list` names damaged backups; remove the cause, then: "+
-			"instar backup check")
+		"the check of the backups fails",
+		core.Hintf("`%s` names damaged backups; remove the cause, then: %s", core.Command("backup list"),
+			core.Command("backup check")))
 	if deadline := Deadline(r); !deadline.IsZero() && now.After(deadline) {
 		overdue := Finding{
 			Code: core.ProblemBackupOverdue, Severity: core.SeverityCritical, Summary: "the next one is overdue",
-			Message: "a complete backup is overdue since " + deadline.UTC().Format(layout), Hint: "instar backup status",
+			Message: "a complete backup is overdue since " + deadline.UTC().Format(layout),
+			Hint:    core.Command("backup status").Hint(),
 		}
 		if r.Paused {
 			overdue.Hint = resume
@@ -54,34 +56,37 @@ func Judge(r *core.BackupRepository, now time.Time) (all []Finding) {
 		})
 	}
 	addFailure(core.BackupCreate, core.SeverityWarning, "the last attempt has failed", "backups fail",
-		"remove the cause, then: instar backup create")
+		core.Hintf("remove the cause, then: %s", core.Command("backup create")))
 	addFailure(core.BackupScheduledCheck, core.SeverityWarning, "the last scheduled check has not finished",
-		"scheduled checks of the backups do not finish", "the next scheduled backup tries again, or: instar backup check")
+		"scheduled checks of the backups do not finish",
+		core.Hintf("the next scheduled backup tries again, or: %s", core.Command("backup check")))
 	addFailure(core.BackupPrune, core.SeverityWarning, "old backups cannot be deleted", "old backups cannot be deleted",
-		"the next scheduled backup tries again; if the store forbids deleting, use `instar backup init -append-only`")
+		core.Hintf("the next scheduled backup tries again; if the store forbids deleting, use `%s`",
+			core.Command("backup init", "-append-only")))
 	return append(all, judgeDates(r, now)...)
 }
 
 func judgeDates(r *core.BackupRepository, now time.Time) []Finding {
-	finding := func(what string, at time.Time, severity core.Severity, remedy string) []Finding {
+	finding := func(what string, at time.Time, severity core.Severity, remedy core.Hint) []Finding {
 		return []Finding{{
 			Code: core.ProblemBackupMisdated, Severity: severity, Summary: what + " is dated in the future",
 			Message: what + " is dated in the future: " + at.UTC().Format(layout),
-			Hint:    "check the clocks of the nodes; " + remedy,
+			Hint:    core.Hintf("check the clocks of the nodes; %s", remedy),
 		}}
 	}
 	if core.IsFuture(r.Complete, now) {
-		return finding("the newest backup", r.Complete, core.SeverityWarning, "then: instar backup create")
+		return finding("the newest backup", r.Complete, core.SeverityWarning,
+			core.Hintf("then: %s", core.Command("backup create")))
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(r.Misdated)) {
 		switch at := r.Misdated[name]; {
 		case !core.IsFuture(at, now):
 		case r.AppendOnly:
-			return finding("backup "+name, at, core.SeverityNotice, "later backups count as newer")
+			return finding("backup "+name, at, core.SeverityNotice, core.Hintf("later backups count as newer"))
 		default:
 			return finding("backup "+name, at, core.SeverityWarning,
-				"later backups count as newer. If the clocks are right now: instar backup remove "+name)
+				core.Hintf("later backups count as newer. If the clocks are right now: %s", core.Command("backup remove", name)))
 		}
 	}
 	return nil

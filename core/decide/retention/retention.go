@@ -71,15 +71,16 @@ func CheckRemoval(r *core.BackupRepository, backups []core.BackupSummary, name s
 	for _, service := range slices.Sorted(maps.Keys(r.Drills)) {
 		if last := r.Drills[service]; last.Fallback() == name || checkFails && last.GoodBackup == name {
 			return core.Errorf(core.CodeConflict, "%s is the last backup with a good drill of %s", name, service).
-				WithHint("it can go when a newer one passes: `instar backup create`, then `instar backup drill %s`", service)
+				WithHint("it can go when a newer one passes: `%s`, then `%s`", core.Command("backup create"),
+					core.Command("backup drill", service))
 		}
 	}
 
 	isUndamaged := func(b core.BackupSummary) bool { return b.Name == name && len(b.Damaged) == 0 }
 	if why := LastGood(r, backups)[name]; checkFails && why != "" && slices.ContainsFunc(backups, isUndamaged) {
 		return core.Errorf(core.CodeConflict, "%s may be the last good backup: %s", name, why).
-			WithHint("it can go when `instar backup check` passes. First make a new backup, and remove those that " +
-				"`instar backup list` shows as damaged")
+			WithHint("it can go when `%s` passes. First make a new backup, and remove those that `%s` shows as damaged",
+				core.Command("backup check"), core.Command("backup list"))
 	}
 	return nil
 }

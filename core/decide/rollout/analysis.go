@@ -7,9 +7,6 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// pausedByAnalysis begins the reason of a pause that an operator must end, because the measurements are not enough.
-const pausedByAnalysis = "paused by its analysis"
-
 // verdict returns the result of the analysis of the current step, or nil.
 func (p *planner) verdict(r *core.Rollout) *core.Verdict {
 	v := p.v.Verdict
@@ -50,11 +47,14 @@ func (p *planner) passesAnalysis(r *core.Rollout) bool {
 		return true
 	case r.Phase == core.RolloutCanary && r.Current().Analysis.WithoutData == core.WithoutDataPauses:
 		canary := *r.Canary
-		canary.Paused = pausedByAnalysis + ": " + v.Text
+		canary.Paused, canary.PauseCause = "paused by its analysis: "+v.Text, core.PausedByAnalysis
 		r.Canary = &canary
-		p.wait("%s. To go on: instar rollout resume %s", canary.Paused, r.ID())
+		p.waitForResume(r, canary.Paused)
 	default:
-		p.wait("%s cannot end yet: %s. To end it now: instar rollout promote %s", stepName(r), v.Text, r.Service)
+		p.addWait(core.Wait{
+			Kind: core.WaitForAnalysis, Text: stepName(r) + " cannot end yet: " + v.Text,
+			Advice: ". To end it now: instar rollout promote " + r.Service,
+		})
 	}
 	return false
 }

@@ -74,8 +74,9 @@ func (p *planner) isApproved(r *core.Rollout, since time.Time) bool {
 	}
 	end := since.Add(spec.Within.Std())
 	p.wakeAt(end)
-	p.wait("revision %d has %d of %d approvals, until %s: instar rollout approve %s",
-		r.To, have, spec.By, end.UTC().Format("2006-01-02 15:04 MST"), r.ID())
+	text := fmt.Sprintf("revision %d has %d of %d approvals, until %s",
+		r.To, have, spec.By, end.UTC().Format("2006-01-02 15:04 MST"))
+	p.addWait(core.Wait{Kind: core.WaitForApproval, Text: text, Advice: ": instar rollout approve " + r.ID()})
 	return false
 }
 

@@ -60,7 +60,7 @@ func TestRejectedOrLateApproval(t *testing.T) {
 		t.Errorf("%s, %+v", r.Phase, r.Failure)
 	}
 	history := []core.Rollout{w.rollouts[1], w.rollouts[2]}
-	if _, err := rollout.Rollback(w.view(), 2, history, "rollback", w.now); core.CodeOf(err) != core.CodeDenied {
+	if _, err := rollout.Rollback(w.view(), 2, history, byAnn, w.now); core.CodeOf(err) != core.CodeDenied {
 		t.Errorf("a rollback to the rejected revision: %v", err)
 	}
 	w = startApproval(t)
@@ -135,7 +135,7 @@ func TestApprovalOfSkippedStep(t *testing.T) {
 			continue
 		}
 		w.settle(time.Minute)
-		if _, err := rollout.Rollback(w.view(), 2, []core.Rollout{w.rollouts[1], w.rollouts[2]}, "rollback",
+		if _, err := rollout.Rollback(w.view(), 2, []core.Rollout{w.rollouts[1], w.rollouts[2]}, byAnn,
 			w.now); core.CodeOf(err) != core.CodeDenied {
 			t.Errorf("a rollback to the rejected revision: %v", err)
 		}

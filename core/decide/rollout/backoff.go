@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -142,7 +141,7 @@ func (p *planner) repeatedFailure(r *core.Rollout) *core.Failure {
 			inst.Status.Failure == nil {
 			continue // counted with an earlier one, or not the program's failure
 		}
-		next := &core.Repeats{How: withoutDuration(inst.Status.Failure), Since: p.now}
+		next := &core.Repeats{How: inst.Status.Failure.Way(), Since: p.now}
 		if old := r.Repeats; old != nil && old.How == next.How {
 			next.Count, next.Since = old.Count, old.Since
 		}
@@ -167,13 +166,6 @@ func (p *planner) isHopeless(r *core.Rollout, seen *core.Repeats) bool {
 	}
 	return seen.Count >= minRepeats && !p.v.OthersStarting &&
 		p.now.Sub(seen.Since) >= progressTimeout(p.v.spec(r.To))/repeatsShare
-}
-
-// withoutDuration returns a failure's message without its duration: "exited with status 1" for "exited with status 1
-// after 27ms".
-func withoutDuration(f *core.Failure) string {
-	how, _, _ := strings.Cut(f.Message, " after ")
-	return how
 }
 
 // IsStarting reports whether the new revision of a rollout does not serve yet, but probably will: its instances do not

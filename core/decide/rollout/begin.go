@@ -11,11 +11,12 @@ import (
 
 // Start describes a rollout to begin.
 type Start struct {
-	To     int // the new revision, which View.Specs must have
-	Count  int // the service's count from now on
-	Kind   core.RolloutKind
-	Reason string
-	Author string // the principal that asked for it
+	To      int // the new revision, which View.Specs must have
+	Count   int // the service's count from now on
+	Kind    core.RolloutKind
+	Reason  string
+	Request core.RolloutRequest // has the facts of Reason; zero: no logic needs them
+	Author  string              // the principal that asked for it
 	// Environment is the rollout of an environment to which this one belongs; nil: none.
 	Environment *core.EnvironmentRollout
 	// OneByOne: there is no room for both revisions, so each old instance ends before its successor starts.
@@ -67,9 +68,10 @@ func Begin(v View, start Start, now time.Time) (Change, error) {
 	}
 	s.Rollouts++
 	s.Evicted = nil
+	start.Request.Action = cmp.Or(start.Request.Action, core.RolloutForOther)
 	c.Begun = &core.Rollout{
 		Format: core.Format, Service: s.Name, Number: s.Rollouts, Kind: start.Kind,
-		From: s.Active, To: start.To, Started: now, Reason: start.Reason, Author: start.Author,
+		From: s.Active, To: start.To, Started: now, Reason: start.Reason, Request: &start.Request, Author: start.Author,
 		Deadline: now.Add(progressTimeout(v.spec(start.To))), FromFailed: hasActiveFailed(&v),
 	}
 	phase := core.RolloutProvisioning
@@ -112,10 +114,10 @@ func supersede(r *core.Rollout, s *core.Service, to int, now time.Time) (*core.R
 	case r.Phase == core.RolloutRollingBack && !r.Current().Replace && !r.Recreate:
 		return nil, core.Errorf(core.CodeConflict, "rollout %s is rolling back to revision %d", r.ID(), r.From).
 			WithObject(core.KindRollout, r.ID()).
-			WithHint("wait until `instar rollout show %s` says rolled_back, then try again", r.ID())
+			WithHint("wait until `%s` says rolled_back, then try again", core.Command("rollout show", r.ID()))
 	case r.To == to && r.To != s.Active && r.Phase != core.RolloutRollingBack:
 		return nil, core.Errorf(core.CodeConflict, "rollout %s to revision %d is in progress already", r.ID(), to).
-			WithObject(core.KindRollout, r.ID()).WithHint("follow it with `instar rollout watch %s`", r.ID())
+			WithObject(core.KindRollout, r.ID()).WithHint("follow it with `%s`", core.Command("rollout watch", r.ID()))
 	}
 	ended := *r
 	note := fmt.Sprintf("superseded by a rollout to revision %d", to)
@@ -154,7 +156,8 @@ func returnToActive(c Change, r *core.Rollout, start *Start) Change {
 	ended := *r
 	ended.FromCount = start.Count
 	if ended.AbortAsked == "" {
-		ended.AbortAsked = fmt.Sprintf("revision %d was applied again", start.To)
+		ended.AskAbort(core.RolloutAbort{Cause: core.AbortedByOperator},
+			fmt.Sprintf("revision %d was applied again", start.To))
 	}
 	c.Service.Count, c.Service.Revision = start.Count, start.To
 	c.Ended = &ended

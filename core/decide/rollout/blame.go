@@ -2,7 +2,6 @@ package rollout
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/instarhq/instar/core"
 )
@@ -19,8 +18,19 @@ func WasUndoneBy(r, failed *core.Rollout) bool {
 	if slices.ContainsFunc(failed.Approvals, func(a core.Approval) bool { return a.Rejected }) {
 		return false
 	}
-	// After the switch, a failure is stored in AbortAsked, too.
-	byItself := failed.AbortAsked == "" ||
-		!failed.SwitchedAt.IsZero() && !strings.Contains(failed.AbortAsked, " requested by ")
-	return byItself && strings.HasPrefix(r.AbortAsked, "service "+failed.Service+" of environment ")
+
+	abort := r.EffectiveAbort()
+	isTogether := abort != nil && abort.Cause == core.AbortedWithEnvironment && abort.Service == failed.Service
+	return isTogether && hasFailedByItself(failed)
+}
+
+// hasFailedByItself reports whether nobody has asked for the end of a failed rollout.
+func hasFailedByItself(r *core.Rollout) bool {
+	abort := r.EffectiveAbort()
+	if abort == nil {
+		return true
+	}
+
+	// After the switch, a failure is stored as an abort, too.
+	return !r.SwitchedAt.IsZero() && abort.Cause != core.AbortedByOperator
 }

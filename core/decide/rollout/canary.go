@@ -2,7 +2,6 @@ package rollout
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/instarhq/instar/core"
 )
@@ -36,12 +35,15 @@ func (p *planner) canary(r *core.Rollout) (entered bool) {
 	case r.Canary.Promoted != "" && r.Canary.Paused == "": // also without a verdict
 		return p.isApproved(r, until) && p.enterNext(r, r.Canary.Promoted)
 	case r.Canary.Paused != "":
-		p.wait("%s; %s. To go on: instar rollout resume %s", share, r.Canary.Paused, r.ID())
+		p.waitForResume(r, share+"; "+r.Canary.Paused)
 		return false
 	case step.Approval != nil && !p.hasRequestsToShare(r): // there is nothing to measure
 		return p.isApproved(r, until) && p.enterNext(r, "")
 	case step.Manual:
-		p.wait("%s until an operator decides: instar rollout promote %s, or abort", share, r.ID())
+		p.addWait(core.Wait{
+			Kind: core.WaitForOperator, Text: share + " until an operator decides",
+			Advice: ": instar rollout promote " + r.ID() + ", or abort",
+		})
 		return false
 	case p.now.Before(until):
 		p.wakeAt(until)
@@ -134,14 +136,25 @@ func currentCanary(v *View, verb string) (*core.Rollout, error) {
 	if r.Phase != core.RolloutCanary && (verb != "promoted" || !waitsInBake) {
 		return nil, core.Errorf(core.CodeConflict, "rollout %s cannot be %s: it is %s, and not in a canary step",
 			r.ID(), verb, r.Phase).
-			WithObject(core.KindRollout, r.ID()).WithHint("`instar rollout show %s` has its steps", r.ID())
+			WithObject(core.KindRollout, r.ID()).WithHint("`%s` has its steps", core.Command("rollout show", r.ID()))
 	}
 	return r, nil
 }
 
+// waitForResume adds the wait of a paused canary.
+func (p *planner) waitForResume(r *core.Rollout, text string) {
+	kind := core.WaitForOperator
+	if r.Canary.IsPausedByAnalysis() {
+		kind = core.WaitForAnalysis
+	}
+	p.addWait(core.Wait{Kind: kind, Text: text, Advice: ". To go on: instar rollout resume " + r.ID()})
+}
+
 // Pause keeps a canary in its current step until Resume, Promote or Abort.
 func Pause(v View, by string) (Change, error) {
-	return changeCanary(&v, "paused", func(c *core.Canary) { c.Paused = "paused by " + by })
+	return changeCanary(&v, "paused", func(c *core.Canary) {
+		c.Paused, c.PauseCause = "paused by "+by, core.PausedByOperator
+	})
 }
 
 // Resume ends a pause. A step that lasts until an operator decides ends.
@@ -154,10 +167,10 @@ func Resume(v View, by string) (Change, error) {
 		return Change{Service: v.Service, Note: fmt.Sprintf("rollout %s is not paused", r.ID())}, nil
 	}
 	return changeCanary(&v, "resumed", func(c *core.Canary) {
-		if c.Paused == "" || strings.HasPrefix(c.Paused, pausedByAnalysis) {
+		if c.Paused == "" || c.IsPausedByAnalysis() {
 			c.Promoted = "resumed by " + by
 		}
-		c.Paused = ""
+		c.Paused, c.PauseCause = "", ""
 	})
 }
 
@@ -165,7 +178,8 @@ func Resume(v View, by string) (Change, error) {
 // also ends a bake that waits for its analysis.
 func Promote(v View, full bool, by string) (Change, error) {
 	return changeCanary(&v, "promoted", func(c *core.Canary) {
-		c.Paused, c.Promoted, c.Full = "", "promoted by "+by, full
+		c.Paused, c.PauseCause = "", ""
+		c.Promoted, c.Full = "promoted by "+by, full
 	})
 }
 

@@ -77,5 +77,5 @@ func checkNotDeleted(v *View) error {
 	}
 	return core.Errorf(core.CodeConflict, "service %q is being deleted", v.Service.Name).
 		WithObject(core.KindService, v.Service.Name).
-		WithHint("wait until `instar service show %s` no longer finds it, then apply again", v.Service.Name)
+		WithHint("wait until `%s` no longer finds it, then apply again", core.Command("service show", v.Service.Name))
 }

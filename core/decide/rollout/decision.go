@@ -33,8 +33,9 @@ type Decision struct {
 
 	// Wake is when Plan must be called again if nothing changes before; zero: not at all.
 	Wake time.Time
-	// Waiting says for users what the service waits for; empty: nothing.
+	// Waiting says for users what the service waits for; empty: nothing. Waits has its parts.
 	Waiting string
+	Waits   core.Waits
 	// Turn is the part of Waiting that is about the other members of an ensemble.
 	Turn string
 }

@@ -52,7 +52,7 @@ func (p *planner) awaitsTurn() bool {
 	}
 
 	p.out.RollCall, p.out.Turn = verdict.RollCall, "its turn: "+verdict.Waits
-	p.wait("%s", p.out.Turn)
+	p.addWait(core.Wait{Kind: core.WaitForEnsemble, Text: p.out.Turn})
 	p.wakeAt(p.now.Add(awaitEvery))
 	return true
 }
@@ -92,7 +92,7 @@ func (p *planner) reconcileMember() {
 	}
 	if why := e.FreezeWaits(p.now); why != "" && !e.Self.Snapshot.IsZero() {
 		p.out.Turn = "the turn of its volume snapshot: " + why
-		p.wait("%s", p.out.Turn)
+		p.addWait(core.Wait{Kind: core.WaitForEnsemble, Text: p.out.Turn})
 	}
 	if e.Self.Drained.IsZero() || len(p.v.Instances) == 0 {
 		return
@@ -141,9 +141,9 @@ func (p *planner) awaitsMembers(r *core.Rollout) bool {
 	limit := p.recreateTimeout(r)
 	deadline := r.ConfirmedAt.Add(r.Current().Pause.Std() + limit)
 	if !p.now.Before(deadline) {
-		r.AbortAsked = fmt.Sprintf("%s after the bake, %s", limit, why)
+		r.AskAbort(core.RolloutAbort{Cause: core.AbortedByFailure}, fmt.Sprintf("%s after the bake, %s", limit, why))
 	}
-	p.wait("its ensemble: %s", why)
+	p.addWait(core.Wait{Kind: core.WaitForEnsemble, Text: "its ensemble: " + why})
 	p.wakeAt(deadline)
 	return true
 }

@@ -59,7 +59,7 @@ func (p *planner) mayRollBack(r *core.Rollout, why *core.Failure) bool {
 	if e == nil || e.Back {
 		return true
 	}
-	r.AbortAsked, r.Failure = why.Message, why
+	abortFor(r, why)
 	p.wait("rolls back together with the other services of environment %s: %s", e.Name, why.Message)
 	return false
 }
@@ -95,7 +95,7 @@ type Joint struct {
 // for the step.
 func Together(views []View, now time.Time) []Joint {
 	now = now.UTC().Round(0)
-	if cause := commonFailure(views); cause != "" {
+	if cause := commonFailure(views); cause != nil {
 		return undoTogether(views, cause, now)
 	}
 	point := nextPoint(views)
@@ -148,8 +148,14 @@ func nextPoint(views []View) core.CommonPoint {
 	return point
 }
 
-// commonFailure says why the environment must not switch, or must roll back; empty: no rollout has failed.
-func commonFailure(views []View) string {
+// jointFailure is the end of one rollout, which ends the others of its environment.
+type jointFailure struct {
+	service string
+	text    string
+}
+
+// commonFailure says why the environment must not switch, or must roll back; nil: no rollout has failed.
+func commonFailure(views []View) *jointFailure {
 	for i := range views {
 		r := views[i].Rollout
 		if r == nil {
@@ -167,15 +173,16 @@ func commonFailure(views []View) string {
 			why = r.Phase.String()
 		}
 		if why != "" { // the output of a service stays in its own rollout: a token may read only the others
-			return fmt.Sprintf("service %s of environment %s: %s", r.Service, r.Environment.Name, core.WithoutExcerpts(why))
+			text := fmt.Sprintf("service %s of environment %s: %s", r.Service, r.Environment.Name, core.WithoutExcerpts(why))
+			return &jointFailure{service: r.Service, text: text}
 		}
 	}
-	return ""
+	return nil
 }
 
 // undoTogether ends the rollouts that have not switched, and rolls the others back. Those go back in one transaction,
 // so all wait until each old revision has enough healthy instances.
-func undoTogether(views []View, cause string, now time.Time) []Joint {
+func undoTogether(views []View, cause *jointFailure, now time.Time) []Joint {
 	var back, wait []Joint
 	ready := true
 	for i := range views {
@@ -185,7 +192,7 @@ func undoTogether(views []View, cause string, now time.Time) []Joint {
 		}
 		asked := *r
 		if asked.AbortAsked == "" {
-			asked.AbortAsked = cause
+			asked.AskAbort(core.RolloutAbort{Cause: core.AbortedWithEnvironment, Service: cause.service}, cause.text)
 		}
 		if r.SwitchedAt.IsZero() {
 			if r.AbortAsked == "" { // else its own planner ends it

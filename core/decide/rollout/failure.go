@@ -110,7 +110,7 @@ func (p *planner) waitForOld(r *core.Rollout, why *core.Failure) bool {
 	if healthy >= need {
 		return false
 	}
-	r.AbortAsked, r.Failure = why.Message, why
+	abortFor(r, why)
 	p.wait("rolls back to revision %d when %d of its instances are healthy, %d are%s: %s",
 		r.From, need, healthy, p.failureDetail(r.From), why.Message)
 	return true
@@ -144,6 +144,16 @@ func (p *planner) rollbackCause(r *core.Rollout) *core.Failure {
 	return p.failedTask(r)
 }
 
+// abortFor stores a failure of the new revision while its rollout cannot go back yet.
+func abortFor(r *core.Rollout, why *core.Failure) {
+	r.Failure = why
+
+	// why may only repeat a request for the abort, whose cause stays.
+	if r.AbortAsked == "" {
+		r.AskAbort(core.RolloutAbort{Cause: core.AbortedByFailure}, why.Message)
+	}
+}
+
 // askedFailure returns why the rollout must end, if an operator or an earlier Plan has decided that, else nil.
 func askedFailure(r *core.Rollout) *core.Failure {
 	switch {
@@ -167,7 +177,7 @@ func (p *planner) servingFailure(revision int) *core.Failure {
 			return f
 		}
 		inst := &p.v.Instances[i]
-		return &core.Failure{Message: inst.ID + " on " + inst.Node + ": not healthy any more"}
+		return core.Failure{Message: "not healthy any more"}.At(&inst.Instance)
 	}
 	return nil
 }
@@ -247,12 +257,11 @@ func (p *planner) uncreatedFailure(revision int) *core.Failure {
 	g := p.group(revision)
 	for _, i := range slices.Concat(g.of(classLate), g.of(classStarting)) {
 		inst := &p.v.Instances[i]
-		where := inst.ID + " on " + inst.Node + ": "
 		switch {
 		case inst.Status.Fetch != nil:
-			return &core.Failure{Message: where + "its artifact is still being fetched"}
+			return core.Failure{Message: "its artifact is still being fetched"}.At(&inst.Instance)
 		case inst.Status.Phase == core.InstanceCreating && !inst.Waits:
-			return &core.Failure{Message: where + "the driver " + inst.Driver + " has not created it yet"}
+			return core.Failure{Message: "the driver " + inst.Driver + " has not created it yet"}.At(&inst.Instance)
 		}
 	}
 	return nil
@@ -274,16 +283,15 @@ func (p *planner) groupFailure(revision int) *core.Failure {
 // instanceFailure says why an instance does not serve; nil if no reason is known.
 func (p *planner) instanceFailure(i int) *core.Failure {
 	inst := &p.v.Instances[i]
-	where := inst.ID + " on " + inst.Node + ": "
 	switch f := inst.Status.Failure; {
 	case f != nil:
-		return &core.Failure{Message: where + f.Message, Logs: f.Logs, Permanent: f.Permanent}
+		return f.At(&inst.Instance)
 	case inst.Status.Unhealthy != "":
-		return &core.Failure{Message: where + inst.Status.Unhealthy, Logs: inst.Status.SlowStart.Lines()}
+		return core.Failure{Message: inst.Status.Unhealthy, Logs: inst.Status.SlowStart.Lines()}.At(&inst.Instance)
 	case inst.Status.Phase.Over():
-		return &core.Failure{Message: where + inst.Status.Phase.String()}
+		return core.Failure{Message: inst.Status.Phase.String()}.At(&inst.Instance)
 	case p.v.node(&inst.Instance).State != NodeReady:
-		return &core.Failure{Message: where + "the node is " + p.v.node(&inst.Instance).StateText}
+		return core.Failure{Message: "the node is " + p.v.node(&inst.Instance).StateText}.At(&inst.Instance)
 	}
 	return nil
 }

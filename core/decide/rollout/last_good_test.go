@@ -42,7 +42,7 @@ func TestRollbackWithDataSkipsNoRevision(t *testing.T) {
 	for goal, restoresData := range map[int]bool{1: false, 2: true} {
 		v := w.view()
 		v.RestoresData = restoresData
-		change, err := rollout.Rollback(v, 0, []core.Rollout{*v.Rollout}, "test", w.now)
+		change, err := rollout.Rollback(v, 0, []core.Rollout{*v.Rollout}, byAnn, w.now)
 		if err != nil || change.Goal != goal {
 			t.Errorf("with data %v, the goal is %d: %v", restoresData, change.Goal, err)
 		}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -14,7 +13,7 @@ import (
 // Plan decides the next step of a service. A rollout may enter several phases in one call.
 func Plan(v View, now time.Time) Decision {
 	if v.Paused != "" { // its stored instances may have ended long ago
-		return Decision{Waiting: v.Paused}
+		return Decision{Waiting: v.Paused, Waits: core.Waits{{Kind: core.WaitForOther, Text: v.Paused}}}
 	}
 
 	p := newPlanner(&v, now.UTC().Round(0))
@@ -61,7 +60,6 @@ type planner struct {
 
 	out     Decision
 	entered []core.PhaseEntry // the phases that this Plan entered
-	waits   []string
 }
 
 func newPlanner(v *View, now time.Time) *planner {
@@ -101,8 +99,13 @@ func (p *planner) currentRollout() *core.Rollout {
 
 // wait adds to what the service waits for.
 func (p *planner) wait(format string, args ...any) {
-	if text := fmt.Sprintf(format, args...); !slices.Contains(p.waits, text) {
-		p.waits = append(p.waits, text)
+	p.addWait(core.Wait{Kind: core.WaitForOther, Text: fmt.Sprintf(format, args...)})
+}
+
+// addWait is wait for the kinds that clients tell apart.
+func (p *planner) addWait(w core.Wait) {
+	if !slices.Contains(p.out.Waits, w) {
+		p.out.Waits = append(p.out.Waits, w)
 	}
 }
 
@@ -157,6 +160,6 @@ func (p *planner) decide() Decision {
 		}
 	}
 	p.setVerb()
-	p.out.Waiting = strings.Join(p.waits, "; ")
+	p.out.Waiting = p.out.Waits.Text()
 	return p.out
 }

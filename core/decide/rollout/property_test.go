@@ -250,7 +250,7 @@ func (m *machine) operator(t *rapid.T) {
 		c, err = rollout.Begin(v, rollout.Start{To: to, Count: count, Kind: core.RolloutDeploy, Reason: "apply"}, m.now)
 	case "rollback":
 		c, err = rollout.Rollback(v, rapid.SampledFrom([]int{0, to}).Draw(t, "back"),
-			slices.Collect(maps.Values(m.rollouts)), "rollback", m.now)
+			slices.Collect(maps.Values(m.rollouts)), byAnn, m.now)
 	case "abort":
 		c, err = rollout.Abort(v, "abort")
 	case "scale":

@@ -107,7 +107,7 @@ func (m *machine) singleOperator(t *rapid.T) {
 		}, m.now)
 	case "rollback":
 		c, err = rollout.Rollback(v, rapid.SampledFrom([]int{0, to}).Draw(t, "back"),
-			slices.Collect(maps.Values(m.rollouts)), "rollback", m.now)
+			slices.Collect(maps.Values(m.rollouts)), byAnn, m.now)
 	case "abort":
 		c, err = rollout.Abort(v, "abort")
 	case "scale":

@@ -37,7 +37,7 @@ func Abort(v View, reason string) (Change, error) {
 			WithHint("apply a better one, or end the service with `instar service delete %s`", name)
 	}
 	ended := *r
-	ended.AbortAsked = reason
+	ended.AskAbort(core.RolloutAbort{Cause: core.AbortedByOperator}, reason)
 	return Change{Service: v.Service, Ended: &ended, Goal: r.From}, nil
 }
 
@@ -45,7 +45,7 @@ func Abort(v View, reason string) (Change, error) {
 // or the last good one if that revision fails. If the deploy is undone already, by itself or by a command, nothing
 // changes. So a rollback may be repeated, and a script may run it after any failed apply. history has every rollout of
 // the service that is still stored.
-func Rollback(v View, to int, history []core.Rollout, reason string, now time.Time) (Change, error) {
+func Rollback(v View, to int, history []core.Rollout, request core.RolloutRequest, now time.Time) (Change, error) {
 	if err := checkNotDeleted(&v); err != nil {
 		return Change{}, err
 	}
@@ -58,7 +58,8 @@ func Rollback(v View, to int, history []core.Rollout, reason string, now time.Ti
 			return Change{}, core.Errorf(core.CodeConflict,
 				"service %q: no stored rollout is a deploy that could be undone", name).
 				WithObject(core.KindService, name).
-				WithHint("name a revision with `instar rollback %s -to N`; `instar service history %s` lists them", name, name)
+				WithHint("name a revision with `%s`; `instar service history %s` lists them",
+					core.Command("rollback", name, "-to", "N"), name)
 		case last.To != expected && !v.isStillFailing(last, expected):
 			return Change{Service: v.Service, Goal: expected, Note: undoneNote(name, last, expected)}, nil
 		case last.From == 0 && v.Service.Active != 0:
@@ -90,7 +91,7 @@ func Rollback(v View, to int, history []core.Rollout, reason string, now time.Ti
 		}
 		return Change{Service: v.Service, Goal: to, Note: note}, nil
 	case r != nil && r.Phase != core.RolloutRetiring && to == r.From:
-		return Abort(v, reason)
+		return Abort(v, request.Text())
 	}
 	if err := checkApproved(&v, to, history); err != nil {
 		return Change{}, err
@@ -99,7 +100,10 @@ func Rollback(v View, to int, history []core.Rollout, reason string, now time.Ti
 	if v.canScaleToZero() {
 		count = max(count, 1) // without an instance the revision could not be verified
 	}
-	start := Start{To: to, Count: count, Kind: core.RolloutRollback, Reason: reason, OneByOne: v.isCramped(to, count)}
+	start := Start{
+		To: to, Count: count, Kind: core.RolloutRollback, Reason: request.Text(), Request: request,
+		OneByOne: v.isCramped(to, count),
+	}
 	c, err := Begin(v, start, now)
 	c.Goal = to
 	if c.Begun != nil {

@@ -81,7 +81,7 @@ func (w *world) rollback(to int) error {
 	for _, r := range w.rollouts {
 		history = append(history, r)
 	}
-	c, err := rollout.Rollback(w.view(), to, history, "rollback asked for by ann", w.now)
+	c, err := rollout.Rollback(w.view(), to, history, byAnn, w.now)
 	if err == nil {
 		w.change(c)
 	}
@@ -100,7 +100,7 @@ func (w *world) scale(count int) error {
 func wantNote(t *testing.T, w *world, to int, text string) {
 	t.Helper()
 	history := slices.Collect(maps.Values(w.rollouts))
-	c, err := rollout.Rollback(w.view(), to, history, "again", w.now)
+	c, err := rollout.Rollback(w.view(), to, history, byAnn, w.now)
 	if err != nil || c.Begun != nil || c.Ended != nil || !reflect.DeepEqual(c.Service, *w.service) ||
 		!strings.Contains(c.Note, text) {
 		t.Errorf("rollback to %d: %+v, %v; want nothing to change: %s", to, c, err, text)
@@ -116,3 +116,5 @@ func wantConflict(t *testing.T, err error, text string) {
 		t.Errorf("%v lacks an object or a hint: %+v", err, e)
 	}
 }
+
+var byAnn = core.RolloutRequest{Action: core.RolloutForRollback, By: "ann"}

@@ -43,7 +43,8 @@ func (p *planner) suspend(r *core.Rollout) (suspended bool) {
 		return false
 	}
 	if r.AbortAsked == "" && p.isOutageAvoidable(r) {
-		r.AbortAsked = fmt.Sprintf("no other node can run revision %d, and %s", r.To, p.v.Shutdown.NoNode)
+		r.AskAbort(core.RolloutAbort{Cause: core.AbortedByShutdown},
+			fmt.Sprintf("no other node can run revision %d, and %s", r.To, p.v.Shutdown.NoNode))
 	}
 	if r.AbortAsked != "" {
 		r.Suspended = ""

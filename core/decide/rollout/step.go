@@ -18,7 +18,7 @@ func (p *planner) runStep() (entered bool) {
 	if r == nil || p.service.Deleting {
 		return false
 	}
-	p.waits, p.reached = nil, 0
+	p.out.Waits, p.reached = nil, 0
 	if p.suspend(r) {
 		return false
 	}
@@ -136,7 +136,7 @@ func (p *planner) provision(r *core.Rollout) (entered bool) {
 // task runs, only an abort ends the rollout: half a migration is worse than a late failure.
 func (p *planner) checkBeforeSwitch(r *core.Rollout) (ok, failed bool) {
 	if run := p.runningTask(r); run != nil && r.AbortAsked == "" {
-		p.wait("%s", taskProgress(run))
+		p.addWait(core.Wait{Kind: core.WaitForTask, Text: taskProgress(run)})
 		return false, false
 	}
 	failed = p.failBeforeSwitch(r)
@@ -161,7 +161,7 @@ func (p *planner) verify(r *core.Rollout) (entered bool) {
 		return false
 	}
 	if why := p.unreadyMember(); why != "" {
-		p.wait("its ensemble: %s", why)
+		p.addWait(core.Wait{Kind: core.WaitForEnsemble, Text: "its ensemble: " + why})
 		return false
 	}
 	// Tasks and smoke checks may call the other services of an environment, from any node.

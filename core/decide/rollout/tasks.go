@@ -112,7 +112,7 @@ func (p *planner) runTasks(r *core.Rollout) (done bool, failure *core.Failure) {
 		}
 		switch {
 		case !run.State.Over():
-			p.wait("%s", taskProgress(run))
+			p.addWait(core.Wait{Kind: core.WaitForTask, Text: taskProgress(run)})
 			return false, nil
 		case run.State != core.TaskSucceeded:
 			return true, taskFailure(run)

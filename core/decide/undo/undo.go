@@ -4,6 +4,7 @@ package undo
 import (
 	"cmp"
 	"fmt"
+	"strconv"
 
 	"github.com/instarhq/instar/core"
 )
@@ -26,22 +27,31 @@ func Goal(r *core.Rollout) int {
 
 // Command returns the command that undoes the newest rollout of a service; empty: there is none.
 func Command(r *core.Rollout) string {
+	if command, exists := remedy(r); exists {
+		return command.String()
+	}
+	return ""
+}
+
+func remedy(r *core.Rollout) (command core.Remedy, exists bool) {
 	switch {
 	case Goal(r) == 0:
-		return ""
+		return core.Remedy{}, false
 	case r.Environment != nil && r.Kind == core.RolloutRollback:
-		return "" // only an apply returns all services to the newer revisions
+		return core.Remedy{}, false // only an apply returns all services to the newer revisions
 	case r.Environment != nil:
-		return "instar rollback -environment " + r.Environment.Name
+		return core.Command("rollback", "-environment", r.Environment.Name), true
 	case r.Kind == core.RolloutRollback: // without -to, the command would change nothing
-		return CommandWithGoal(r)
+		return remedyWithGoal(r), true
 	}
-	return "instar rollback " + r.Service
+	return core.Command("rollback", r.Service), true
 }
 
 // CommandWithGoal returns a command that names the goal, so that later rollouts do not change its meaning.
-func CommandWithGoal(r *core.Rollout) string {
-	return fmt.Sprintf("instar rollback %s -to %d", r.Service, Goal(r))
+func CommandWithGoal(r *core.Rollout) string { return remedyWithGoal(r).String() }
+
+func remedyWithGoal(r *core.Rollout) core.Remedy {
+	return core.Command("rollback", r.Service, "-to", strconv.Itoa(Goal(r)))
 }
 
 // AdvisedCommand returns the command for a warning that is stored. ensemble is the name of the one to which the service
@@ -71,24 +81,24 @@ func (o *Obstacle) Advise(goal int, command string) string {
 	return fmt.Sprintf("%s. To roll back anyway: %s && %s", text, o.Remedy, command)
 }
 
-// Hint offers the command while the revision of the rollout is the active one; empty: there is none.
-func Hint(r *core.Rollout, svc *core.Service) string {
-	command := Command(r)
-	if command == "" || r.To != svc.Active {
-		return ""
+// Hint offers the command while the revision of the rollout is the active one; zero: there is none.
+func Hint(r *core.Rollout, svc *core.Service) core.Hint {
+	command, exists := remedy(r)
+	if !exists || r.To != svc.Active {
+		return core.Hint{}
 	}
 
 	// Without a goal, the command would undo the later rollout. That of an environment takes no goal.
 	if r.Number != svc.Rollouts {
 		if r.Environment != nil {
-			return ""
+			return core.Hint{}
 		}
-		command = CommandWithGoal(r)
+		command = remedyWithGoal(r)
 	}
-	return fmt.Sprintf("%#q returns to revision %d", command, Goal(r))
+	return core.Hintf("`%s` returns to revision %d", command, Goal(r))
 }
 
 // Advice is Hint for a refusal, which must always say what to do.
-func Advice(r *core.Rollout, svc *core.Service) string {
-	return cmp.Or(Hint(r, svc), "`instar service history "+r.Service+"` lists the revisions")
+func Advice(r *core.Rollout, svc *core.Service) core.Hint {
+	return cmp.Or(Hint(r, svc), core.Hintf("`%s` lists the revisions", core.Command("service history", r.Service)))
 }

@@ -25,7 +25,7 @@ func TestHint(t *testing.T) {
 		},
 	} {
 		c.rollout.Service, c.rollout.Number = "shop", cmp.Or(c.rollout.Number, svc.Rollouts)
-		if got := Hint(&c.rollout, svc); got != c.want {
+		if got := Hint(&c.rollout, svc); got.Text != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}

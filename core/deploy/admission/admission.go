@@ -62,14 +62,12 @@ func RequesterOf(ctx context.Context, meta core.Meta) Requester {
 // maxRolloutReason is how many characters of the caller's reason a rollout keeps. The audit log has all.
 const maxRolloutReason = 100
 
-// Describe returns the reason of a rollout. In this form, the API hides author and reason from callers who may not
-// read the audit log, wherever the text is repeated.
-func (r *Requester) Describe(action string) string {
-	text := action + " requested by " + r.principal
-	if first, _, _ := strings.Cut(strings.TrimSpace(r.Reason), "\n"); first != "" {
-		text += ": " + spec.Line(strings.TrimSpace(first), maxRolloutReason)
+// Request returns what a rollout stores of the requester.
+func (r *Requester) Request(action core.RolloutAction) core.RolloutRequest {
+	first, _, _ := strings.Cut(strings.TrimSpace(r.Reason), "\n")
+	return core.RolloutRequest{
+		Action: action, By: r.principal, Reason: spec.Line(strings.TrimSpace(first), maxRolloutReason),
 	}
-	return text
 }
 
 // NewProposal returns the proposal of a command, without services.

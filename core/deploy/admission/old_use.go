@@ -27,7 +27,8 @@ func ExplainOldUse(r state.Reader, refusal *core.Error, service string, uses fun
 	switch id := state.CurrentRollout(r, service); {
 	case id != "" && slices.ContainsFunc([]int{newest.From, newest.To, svc.Previous}, isUsedBy):
 		explained.Message += fmt.Sprintf(", because rollout %s has not ended yet", id)
-		return explained.WithHint("wait for it with `instar rollout watch %s`, then end the old revision: %s", id, retire)
+		return explained.WithHint("wait for it with `%s`, then end the old revision: %s", core.Command("rollout watch", id),
+			retire)
 	case isUsedBy(svc.Previous):
 		explained.Message += fmt.Sprintf(", because revision %d of service %q is warm until %s",
 			svc.Previous, service, svc.KeepUntil.Format("2006-01-02 15:04 MST"))

@@ -186,8 +186,8 @@ func refusal(verdicts []core.PolicyVerdict, quiet bool) error {
 	return &refused{
 		denied: denied, quiet: quiet,
 		err: core.Errorf(core.CodeRefused, "%s", text).WithObject(core.KindPolicy, first.Policy).
-			WithHint("`instar policy show %s` shows the policy; to create an exception: %s",
-				first.Policy, exceptionCommands(denied)),
+			WithHint("`%s` shows the policy; to create an exception: %s", core.Command("policy show", first.Policy),
+				exceptionCommands(denied)),
 	}
 }
 

@@ -38,18 +38,19 @@ func RouteRisks(r state.Reader, now time.Time) (risks []core.Risk) {
 			}
 		}
 	}
-	const hint = "`instar route list` shows all; if that is not intended, give one of the routes another host or port"
+	hint := core.Hintf("`%s` shows all; if that is not intended, give one of the routes another host or port",
+		core.Command("route list"))
 	if len(foreign) > 0 {
 		risks = append(risks, core.Risk{
 			Code:     core.ProblemRouteOverlap,
-			Severity: core.SeverityWarning, Message: "routes overlap: " + joinSome(foreign), Hint: hint,
-		})
+			Severity: core.SeverityWarning, Message: "routes overlap: " + joinSome(foreign),
+		}.WithHint("%s", hint))
 	}
 	if len(others) > 0 {
 		risks = append(risks, core.Risk{
 			Code:     core.ProblemRouteOverlap,
-			Severity: core.SeverityNotice, Message: "routes overlap: " + joinSome(others), Hint: hint,
-		})
+			Severity: core.SeverityNotice, Message: "routes overlap: " + joinSome(others),
+		}.WithHint("%s", hint))
 	}
 	return append(risks, lostAddressRisks(r, stored)...)
 }
@@ -105,8 +106,8 @@ func CopyRisks(r state.Reader, now time.Time) (risks []core.Risk) {
 				risks = append(risks, core.Risk{
 					Code:     core.ProblemEnvironmentCopy,
 					Severity: core.SeverityWarning, Service: strings.TrimPrefix(e.Object, string(core.KindService)+"/"),
-					Message: fmt.Sprintf("the copy %s stays although its time is over: %s", name, e.Message), Hint: e.Hint,
-				})
+					Message: fmt.Sprintf("the copy %s stays although its time is over: %s", name, e.Message),
+				}.WithHint("%s", e.Advice()))
 			}
 		}
 		callers := limitedCallers(r, now)
@@ -121,17 +122,16 @@ func CopyRisks(r state.Reader, now time.Time) (risks []core.Risk) {
 						Severity: core.SeverityWarning, Service: service,
 						Message: fmt.Sprintf("service %s of the copy %s has the secret %s of service %s, and %s may change only the copy",
 							service, name, strings.Join(secrets, ", "), original, outsider),
-						Hint: fmt.Sprintf(
-							"if that is not intended: instar environment remove %s -services, then give the secret a new value", name),
-					})
+					}.WithHint("if that is not intended: %s, then give the secret a new value",
+						core.Command("environment remove", name, "-services")))
 				}
 			}
 			if task := automaticTask(&rev.Spec); task != "" {
 				if e, refused := core.AsError(CheckTaskOfCopy(r, service, &rev.Spec, task)); refused {
 					risks = append(risks, core.Risk{
 						Code:     core.ProblemEnvironmentCopy,
-						Severity: core.SeverityWarning, Service: service, Message: e.Message, Hint: e.Hint,
-					})
+						Severity: core.SeverityWarning, Service: service, Message: e.Message,
+					}.WithHint("%s", e.Advice()))
 				}
 			}
 		}

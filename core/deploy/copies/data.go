@@ -38,7 +38,7 @@ func (c *copier) fill(tx *state.Tx, meta core.Meta, now time.Time) (f filling, e
 		snapshot, there := state.NewestSnapshotWith(tx, original, names...)
 		if !there {
 			return f, core.Errorf(core.CodeNotFound, "service %q has no snapshot with all of its volumes", original).
-				WithObject(core.KindService, original).WithHint("take one: instar volume snapshot %s", original)
+				WithObject(core.KindService, original).WithHint("take one: %s", core.Command("volume snapshot", original))
 		}
 		restore := core.VolumeRestore{
 			Format: core.Format, Service: c.named(original), FromService: original, Snapshot: snapshot.Name, Volumes: names,

@@ -30,13 +30,13 @@ func (c *Commands) DrainNode(ctx context.Context, meta core.Meta, node string, u
 		switch {
 		case !ok || m.State == core.MemberRemoved:
 			return ErrNoMember(tx, node)
-		case undo && m.Drain == nil, !undo && m.Drain != nil && m.Drain.Reason != DrainReason(patch):
+		case undo && m.Drain == nil, !undo && m.Drain != nil && !m.Drain.IsForPatch(patch):
 			// the drain of an operator replaces that of a patch
 			return nil
 		case undo && step == core.StepUpdating:
 			return core.Errorf(core.CodeConflict, "patch %s is updating the machine of node %q, which may restart",
 				patch, node).WithObject(core.KindMember, node).
-				WithHint("wait until its command has ended: instar patch show %s", patch)
+				WithHint("wait until its command has ended: %s", core.Command("patch show", patch))
 		case undo && m.State == core.MemberLeaving:
 			return core.Errorf(core.CodeConflict, "node %q is leaving the cluster", node).WithObject(core.KindMember, node).
 				WithHint("its removal cannot be cancelled; it can join again")
@@ -44,7 +44,7 @@ func (c *Commands) DrainNode(ctx context.Context, meta core.Meta, node string, u
 		interrupts := m.Drain != nil && m.Drain.Interrupt
 		m.Drain = nil
 		if !undo {
-			m.Drain = &core.Drain{Since: c.Now().UTC().Round(0), By: meta.Principal, Reason: meta.Reason, Interrupt: interrupts}
+			m.Drain = c.newDrain(meta, interrupts)
 		}
 		state.Members.Put(tx, node, m)
 		return nil
@@ -66,14 +66,21 @@ func (c *Commands) InterruptNode(ctx context.Context, meta core.Meta, node strin
 		if err := state.CheckLevel(tx, "a drain that interrupts services", core.LevelGuards); err != nil {
 			return err
 		}
-		if patch, _ := patchStepOf(tx, node); m.Drain != nil && m.Drain.Interrupt && m.Drain.Reason != DrainReason(patch) {
+		if patch, _ := patchStepOf(tx, node); m.Drain != nil && m.Drain.Interrupt && !m.Drain.IsForPatch(patch) {
 			return nil
 		}
-		m.Drain = &core.Drain{Since: c.Now().UTC().Round(0), By: meta.Principal, Reason: meta.Reason, Interrupt: true}
+		m.Drain = c.newDrain(meta, true)
 		state.Members.Put(tx, node, m)
 		return nil
 	})
 	return core.Applied{Receipt: receipt}, err
+}
+
+func (c *Commands) newDrain(meta core.Meta, interrupts bool) *core.Drain {
+	return &core.Drain{
+		Since: c.Now().UTC().Round(0), By: meta.Principal, Reason: meta.Reason, Interrupt: interrupts,
+		Purpose: core.DrainForOperator,
+	}
 }
 
 // ErrNoMember explains why a node cannot be drained: it is standalone, or not part of the cluster.
@@ -154,9 +161,6 @@ func (c *Commands) RemoveUnknownNode(ctx context.Context, meta core.Meta, node s
 	})
 	return core.Applied{Receipt: receipt}, err
 }
-
-// DrainReason is the reason of the drains of a patch.
-func DrainReason(id string) string { return "patch " + id }
 
 // patchStepOf returns the patch that has a node out of service, and the state of the node in it; empty: there is none.
 func patchStepOf(r state.Reader, node string) (id string, step core.PatchStepState) {

@@ -20,7 +20,7 @@ func Aging(r state.Reader, service string) (patch.Aging, bool) {
 		a.Busy = "it is being deleted"
 	case rolled && !newest.Phase.Done():
 		a.Busy = "rollout " + newest.ID() + " is in progress"
-		a.Renewing = patch.IsRenewal(&newest)
+		a.Renewing = newest.EffectiveRequest().Action == core.RolloutForRenewal
 	case svc.Unplaced != nil:
 		a.Busy = "some of its instances have no room"
 	}

@@ -19,7 +19,8 @@ func DataOf(r state.Reader, service string, measured []core.VolumeReplicaView, n
 
 		_, refusal := Move{Service: g.Service, From: g.Node, To: p.Node, FromCopy: true}.Target(r)
 		if refusal != nil {
-			p.Command, p.Trouble = "", refusal.Message
+			p.Command, p.Remedy = "", nil
+			p.Trouble = refusal.Message
 		}
 	}
 	return data

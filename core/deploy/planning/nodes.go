@@ -90,7 +90,7 @@ func readTrafficTargets(r state.Reader) []rollout.Target {
 			case t.GivenUp:
 				target.GivenUp = true
 			case !t.Healthy && node.Shutdown == nil:
-				target.GiveUp = targets.GiveUpCommand(t.ID(), name)
+				target.GiveUp = targets.GiveUpCommand(t.ID(), name).String()
 			}
 			out = append(out, target)
 		}
@@ -110,7 +110,7 @@ func readTrafficTargets(r state.Reader) []rollout.Target {
 		held, _ := targets.Find(holder.Targets, id)
 		target.CountsNothing = held.Unsupported.Counts != ""
 		if why != "" && !lease.GivenUp {
-			target.GiveUp = targets.GiveUpCommand(id, "")
+			target.GiveUp = targets.GiveUpCommand(id, "").String()
 		}
 		out = append(out, target)
 	}
@@ -139,8 +139,9 @@ func readComputeTargets(r state.Reader) []place.Target {
 				t.Healthy, t.Reason = false, targets.PausedReason
 			}
 			out = append(out, place.Target{
-				Key:     place.Key{Node: name, Driver: t.Driver, Name: t.Name},
-				Healthy: t.Healthy, Reason: t.Reason, Closed: why, Labels: node.Labels, Version: t.Version, Capacity: t.Capacity,
+				IsStarting: t.IsStarting(),
+				Key:        place.Key{Node: name, Driver: t.Driver, Name: t.Name},
+				Healthy:    t.Healthy, Reason: t.Reason, Closed: why, Labels: node.Labels, Version: t.Version, Capacity: t.Capacity,
 			})
 		}
 	}
@@ -151,7 +152,7 @@ func readComputeTargets(r state.Reader) []place.Target {
 func AwaitsDriver(r state.Reader, service string, spec *core.Spec) bool {
 	var starting []place.Target
 	for _, target := range ComputeTargets(r) {
-		if target.Reason == core.TargetStarting {
+		if target.IsStarting {
 			target.Healthy = true
 			starting = append(starting, target)
 		}

@@ -9,12 +9,16 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// Waiting returns what a service waits for; empty if it waits for nothing. It plans the next step without writing it,
-// so it works on any node.
+// Waiting describes what a service waits for; empty if it waits for nothing.
 func Waiting(view *state.View, service string, now time.Time) string {
+	return Waits(view, service, now).Text()
+}
+
+// Waits returns what a service waits for. It plans the next step without writing it, so it works on any node.
+func Waits(view *state.View, service string, now time.Time) core.Waits {
 	v, ok := View(view, service, view.Seq())
 	if !ok {
-		return ""
+		return nil
 	}
 	d := rollout.Plan(v, now)
 	for _, c := range d.Create {
@@ -23,13 +27,13 @@ func Waiting(view *state.View, service string, now time.Time) string {
 			continue
 		}
 		if source := state.ReplacedSource(view, service, spec.Volumes...); source != "" {
-			return "the restore of " + source
+			return core.Waits{{Kind: core.WaitForOther, Text: "the restore of " + source}}
 		}
 		if _, why := derivedLedger.Of(view).Place(RequestFor(view, service, c, spec), ComputeTargets(view)); why != "" {
-			return why
+			return core.Waits{{Kind: core.WaitForRoom, Text: why}}
 		}
 	}
-	return d.Waiting
+	return d.Waits
 }
 
 // AwaitedTurn returns why a member of an ensemble that must stop or freeze may not do so yet; empty: it need not wait.

@@ -63,9 +63,9 @@ func (b *Balancer) Rebalance(ctx context.Context, meta core.Meta, services []str
 		}
 		for _, move := range plan.Moves {
 			inst, _ := state.Instances.Get(tx, move.Instance)
-			inst.Reason = "moved to a node with more free capacity, requested by " + meta.Principal
+			inst.AskReplacement("moved to a node with more free capacity, requested by " + meta.Principal)
 			if move.Violation != "" {
-				inst.Reason = "moved because " + move.Violation + ", requested by " + meta.Principal
+				inst.AskReplacement("moved because " + move.Violation + ", requested by " + meta.Principal)
 			}
 			state.Instances.Put(tx, inst.ID, inst)
 		}

@@ -19,10 +19,10 @@ type placement struct {
 	*controller
 	writer *planning.Writer
 
-	created  []string // ids of the new instances
-	noRoom   string   // why some have no place
-	lacks    int      // their revision
-	unplaced int      // their number
+	created  []string      // ids of the new instances
+	noRoom   place.Refusal // why some have no place
+	lacks    int           // their revision
+	unplaced int           // their number
 
 	serving *place.Request // for those of them that would serve; nil: none
 }
@@ -30,7 +30,7 @@ type placement struct {
 // begin prepares an attempt of the step's transaction, and releases the places of an earlier attempt.
 func (p *placement) begin() {
 	p.places.release(p.created)
-	p.created, p.noRoom, p.unplaced, p.serving = nil, "", 0, nil
+	*p = placement{controller: p.controller}
 	p.writer = planning.NewWriter(p.Now())
 	p.writer.Budget, p.writer.Create = p.budget, p.create
 }
@@ -50,13 +50,15 @@ func (p *placement) create(tx *state.Tx, view *rollout.View, want rollout.Create
 		count, p.writer.More = 1, true // the first one decides where the volumes are, and the others follow
 	}
 	want.Count = count
-	ids, keys, why := p.places.take(planning.RequestFor(tx, service, want, spec), planning.ComputeTargets(tx),
+	ids, keys, refusal := p.places.take(planning.RequestFor(tx, service, want, spec), planning.ComputeTargets(tx),
 		func() string { return randomID(service) })
 	p.created = append(p.created, ids...)
-	if why != "" && (planning.AwaitsShutdown(tx, service, spec) || planning.AwaitsDriver(tx, service, spec)) {
+	isRefused := len(ids) < count
+	if isRefused && (planning.AwaitsShutdown(tx, service, spec) || planning.AwaitsDriver(tx, service, spec)) {
 		p.writer.More = false // it waits for a node, not for room; each change of a node plans it again
-	} else if why != "" {
-		p.noRoom, p.lacks, p.writer.More = why, want.Revision, false
+	} else if isRefused {
+		p.noRoom, p.lacks = refusal, want.Revision
+		p.writer.More = false
 		p.unplaced += count - len(ids)
 		if want.Revision == view.Service.Active {
 			want.Count = count - len(ids)
@@ -80,7 +82,7 @@ func (p *placement) create(tx *state.Tx, view *rollout.View, want rollout.Create
 // endWarm ends the warm revisions beside which instances have no room: any for those that serve, and the service's own
 // for those of a new revision.
 func (p *placement) endWarm(tx *state.Tx, service string) {
-	if p.noRoom == "" {
+	if p.noRoom == (place.Refusal{}) {
 		return
 	}
 	if p.serving != nil {
@@ -105,14 +107,14 @@ func (p *placement) storeUnplaced(tx *state.Tx, view *rollout.View, d *rollout.D
 		p.unplaced = 0 // it waits for its node, not for room; so its routes hold requests
 	}
 	before := cmp.Or(service.Unplaced, &core.Unplaced{})
-	isKnown := p.unplaced == before.Instances && (p.unplaced == 0 || place.HasSameCauses(before.Reason, p.noRoom))
+	isKnown := p.unplaced == before.Instances && (p.unplaced == 0 || before.Causes == p.noRoom.Causes)
 	if isKnown || p.unplaced == 0 && len(d.Create) == 0 && isBackingOff(view, p.writer.Now) {
 		return
 	}
 	if p.unplaced == 0 {
 		service.Unplaced = nil
 	} else {
-		next := &core.Unplaced{Instances: p.unplaced, Since: p.writer.Now, Reason: p.noRoom}
+		next := &core.Unplaced{Instances: p.unplaced, Since: p.writer.Now, Reason: p.noRoom.Text, Causes: p.noRoom.Causes}
 		if service.Unplaced != nil {
 			next.Since = service.Unplaced.Since
 		}

@@ -48,10 +48,10 @@ func (p *places) update(view *state.View, id string) {
 // take finds places, and claims them for new ids.
 func (p *places) take(
 	req place.Request, targets []place.Target, newID func() string,
-) (ids []string, keys []place.Key, why string) {
+) (ids []string, keys []place.Key, refusal place.Refusal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	keys, why = p.ledger.Place(req, targets)
+	keys, refusal = p.ledger.PlaceOrRefuse(req, targets)
 	for _, k := range keys {
 		id := newID()
 		for p.ledger.Has(id) {
@@ -61,7 +61,7 @@ func (p *places) take(
 		p.taken[id] = struct{}{}
 		ids = append(ids, id)
 	}
-	return ids, keys, why
+	return ids, keys, refusal
 }
 
 // keep marks instances as committed. From then on update maintains their claims.

@@ -96,8 +96,8 @@ func (c *controller) step(ctx context.Context, name string, cause uint64) (s ste
 	}
 	c.places.keep(p.created)
 	s.more, s.gone = p.writer.More, !exists
-	if p.noRoom != "" {
-		c.Log.Warn("no room for instances", "service", name, "reason", p.noRoom)
+	if p.noRoom.Text != "" {
+		c.Log.Warn("no room for instances", "service", name, "reason", p.noRoom.Text)
 		if soon := c.Now().Add(roomEvery); s.wake.IsZero() || soon.Before(s.wake) {
 			s.wake = soon
 		}

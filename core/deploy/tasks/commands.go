@@ -58,7 +58,7 @@ func (c *Commands) RunTask(ctx context.Context, meta core.Meta, service, task st
 		}
 		if rev.Spec.Tasks[i].When == core.TaskBeforeStop {
 			return core.Errorf(core.CodeInvalid, "task %q runs in each instance of %s when that stops, and at no other time",
-				task, service).WithHint("to try it, replace the instances: instar service restart %s", service)
+				task, service).WithHint("to try it, replace the instances: %s", core.Command("service restart", service))
 		}
 		if err := admission.CheckTaskOfCopy(tx, service, &rev.Spec, task); err != nil {
 			return err
@@ -67,8 +67,8 @@ func (c *Commands) RunTask(ctx context.Context, meta core.Meta, service, task st
 			if !other.State.Over() {
 				return core.Errorf(core.CodeConflict, "task %q of service %q runs already: %s",
 					task, service, other.Run).WithObject(core.KindTaskRun, other.ID()).
-					WithHint("follow it with `instar task logs -f %s %s`, or end it with `instar task cancel %s %s`",
-						other.Service, task, other.Service, task)
+					WithHint("follow it with `%s`, or end it with `instar task cancel %s %s`",
+						core.Command("task logs", "-f", other.Service, task), other.Service, task)
 			}
 		}
 		run = core.TaskRun{

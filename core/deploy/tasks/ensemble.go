@@ -52,7 +52,8 @@ func chooseMember(r state.Reader, name string, run *core.TaskRun) error {
 	h, found := findHost(r, name, run.Task)
 	if !found {
 		return core.Errorf(core.CodeConflict, "task %q runs on %s, and %s has none that is ready",
-			run.Task, run.On.Text(), name).WithHint("`instar status %s` shows the members", state.DeclaredName(r, name))
+			run.Task, run.On.Text(), name).WithHint("`%s` shows the members",
+			core.Command("status", state.DeclaredName(r, name)))
 	}
 	h.take(run)
 	return nil
@@ -79,7 +80,7 @@ func (s *step) join(run *core.TaskRun) {
 			break
 		}
 		if !other.State.Over() {
-			run.Waiting = "the end of " + other.ID()
+			run.WaitFor(core.WaitForOther, "the end of "+other.ID())
 			return
 		}
 	}
@@ -103,9 +104,10 @@ func (s *step) awaitRole(run *core.TaskRun) {
 		since = last.Ended
 	}
 
-	run.Waiting = fmt.Sprintf("the moment when %s is ready as %s", run.Service, run.On.Text())
+	run.WaitFor(core.WaitForOther, fmt.Sprintf("the moment when %s is ready as %s", run.Service, run.On.Text()))
 	if s.now.Sub(since).Abs() >= memberPatience {
-		run.Waiting = fmt.Sprintf("%s was not ready as %s within %s", run.Service, run.On.Text(), memberPatience)
+		run.WaitFor(core.WaitForOther,
+			fmt.Sprintf("%s was not ready as %s within %s", run.Service, run.On.Text(), memberPatience))
 		s.end(run, core.TaskFailed)
 	}
 }

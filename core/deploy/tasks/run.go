@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -27,8 +26,6 @@ const (
 	sessionPatience = 30 * time.Second
 	// unreachableLimit is how long a run that must end waits for an unreachable node. Then it counts as interrupted.
 	unreachableLimit = time.Minute
-	// room is the prefix of the reason if a run waits for room.
-	room = "room: "
 )
 
 func equal(a, b *core.TaskRun) bool { return reflect.DeepEqual(a, b) }
@@ -48,17 +45,19 @@ func (s *step) advance(run *core.TaskRun, blocked string) {
 	}
 	switch {
 	case last == nil && run.Cancel != "":
-		run.Waiting = "cancelled before it began: " + run.Cancel
+		run.WaitFor(core.WaitForOther, "cancelled before it began: "+run.Cancel)
 		s.end(run, core.TaskCancelled)
 	case last != nil && !s.mayRepeat(run, last):
 		s.end(run, last.Result.State)
 	case last != nil && !s.dispose(last.Instance):
-		run.State, run.Waiting = core.TaskWaiting, "the end of the previous attempt's instance"
+		run.State = core.TaskWaiting
+		run.WaitFor(core.WaitForOther, "the end of the previous attempt's instance")
 	case last != nil && !core.IsFuture(last.Ended, s.now) && s.now.Before(last.Ended.Add(pauseAfter(len(run.Attempts)))):
-		run.State, run.Waiting = core.TaskWaiting, "its next attempt"
+		run.State = core.TaskWaiting
+		run.WaitFor(core.WaitForOther, "its next attempt")
 		s.wakeAt(last.Ended.Add(pauseAfter(len(run.Attempts))))
 	case blocked != "":
-		run.Waiting = blocked
+		run.WaitFor(core.WaitForOther, blocked)
 	case run.On != "":
 		s.join(run)
 	default:
@@ -84,12 +83,12 @@ func (s *step) mayRepeat(run *core.TaskRun, last *core.TaskAttempt) bool {
 func (s *step) begin(run *core.TaskRun) {
 	rev, ok := state.Revisions.Get(s.tx, core.RevisionID(run.Service, run.Revision))
 	if !ok {
-		run.Waiting = fmt.Sprintf("revision %d is gone", run.Revision)
+		run.WaitFor(core.WaitForOther, fmt.Sprintf("revision %d is gone", run.Revision))
 		s.end(run, core.TaskFailed)
 		return
 	}
 	if busy := awaitedData(s.tx, run, &rev.Spec); busy != "" {
-		run.Waiting = "the moment when " + busy
+		run.WaitFor(core.WaitForOther, "the moment when "+busy)
 		s.wakeAt(s.now.Add(dataEvery))
 		return
 	}
@@ -101,8 +100,8 @@ func (s *step) begin(run *core.TaskRun) {
 	request.Avoid = failedNodes(s.tx, run)
 	keys, why := ledger.Place(request, planning.ComputeTargets(s.tx))
 	if len(keys) == 0 {
-		if !strings.HasPrefix(run.Waiting, room) { // its details change with every other service
-			run.Waiting = room + why
+		if !run.AwaitsRoom() { // its details change with every other service
+			run.WaitFor(core.WaitForRoom, "room: "+why)
 		}
 		patience := run.Timeout
 		if run.Terminal { // a user waits
@@ -110,7 +109,7 @@ func (s *step) begin(run *core.TaskRun) {
 		}
 		late := run.Created.Add(patience.Std())
 		if !s.now.Before(late) && (run.Terminal || !planning.AwaitsShutdown(s.tx, run.Service, &rev.Spec)) {
-			run.Waiting = fmt.Sprintf("it could not begin within %s; missing: %s", patience, run.Waiting)
+			run.WaitFor(core.WaitForOther, fmt.Sprintf("it could not begin within %s; missing: %s", patience, run.Waiting))
 			s.end(run, core.TaskFailed)
 			return
 		}
@@ -133,7 +132,8 @@ func (s *step) startAttempt(run *core.TaskRun, at core.Instance) {
 		Run: run.ID(), AllVolumes: run.AllVolumes, Joins: at.Joins,
 	})
 	run.Attempts = append(run.Attempts, core.TaskAttempt{Instance: id, Node: at.Node, Begun: s.now})
-	run.State, run.Waiting = core.TaskRunning, ""
+	run.State = core.TaskRunning
+	run.WaitFor(core.WaitForOther, "")
 	s.wakeAt(s.now.Add(run.Timeout.Std()))
 }
 
@@ -271,7 +271,7 @@ func (s *step) judge(run *core.TaskRun, a *core.TaskAttempt, status *core.Instan
 func (s *step) end(run *core.TaskRun, how core.TaskRunState) {
 	run.State, run.Ended = how, s.now
 	if run.Attempt() != nil {
-		run.Waiting = ""
+		run.WaitFor(core.WaitForOther, "")
 	}
 	if run.Terminal {
 		return

@@ -59,7 +59,7 @@ func reserveVolumes(tx *state.Tx, svc *core.Service, run *core.TaskRun) error {
 		}
 	}
 	if id := state.CurrentRollout(tx, svc.Name); id != "" {
-		return refuse("rollout "+id+" is under way").WithHint("follow it with `instar rollout watch %s`", id)
+		return refuse("rollout "+id+" is under way").WithHint("follow it with `%s`", core.Command("rollout watch", id))
 	}
 	if state.HasVolumeJob(tx, svc.Name) {
 		return refuse("a snapshot, a restore or a move is under way").WithHint("try again afterwards")

@@ -134,7 +134,7 @@ func (f *follower) evaluate(ctx context.Context, commit *git.Commit, content tre
 
 func (f *follower) authorize(ctx context.Context, set core.Set) error {
 	err := f.Engine.Authorize(ctx, set)
-	if e, is := core.AsError(err); is && strings.Contains(e.Hint, "instar token create") {
+	if e, is := core.AsError(err); is && e.Remedies.Has("token create") {
 		return e.WithHint("an administrator can add it to the services of the source")
 	}
 	return err

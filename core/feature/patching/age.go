@@ -152,7 +152,7 @@ func (f *Feature) Repave(ctx context.Context, service string) (replaced int, err
 		ids = append(ids, instancesOfOthers(tx, service)...)
 		for _, id := range ids {
 			inst, _ := state.Instances.Get(tx, id)
-			inst.Reason = reason
+			inst.AskReplacement(reason)
 			state.Instances.Put(tx, id, inst)
 		}
 		replaced = len(ids)

@@ -108,9 +108,11 @@ func (f *Feature) replaceArtifact(
 	declared.Spec.Artifact = next
 	was, kept := deploy.PatchedVersion(tx, rev.Service)
 	set := core.Set{Services: []core.Declared{declared}}
-	applied, err := f.Engine.SubmitIn(ctx, tx, deploy.Change{
-		Meta: meta, Set: set, Reason: meta.Reason, Derived: true, Signatures: found,
-	})
+	change := deploy.Change{Meta: meta, Set: set, Reason: meta.Reason, Derived: true, Signatures: found}
+	if meta.Verb == string(core.VerbServicePatch) { // a patch has a verb of its own
+		change.Request.Action = core.RolloutForRenewal
+	}
+	applied, err := f.Engine.SubmitIn(ctx, tx, change)
 	if err != nil {
 		return "", err
 	}

@@ -172,12 +172,14 @@ func (f *Feature) executeOrders(tx *state.Tx, p *core.Patch, orders []patch.Orde
 		if !is || m.State != core.MemberActive || (m.Drain == nil) == order.Undo {
 			continue
 		}
-		if order.Undo && m.Drain.Reason != nodes.DrainReason(p.ID) {
+		if order.Undo && !m.Drain.IsForPatch(p.ID) {
 			continue // an operator has drained the node meanwhile
 		}
 		m.Drain = nil
 		if !order.Undo {
-			m.Drain = &core.Drain{Since: f.Now().UTC().Round(0), By: p.By, Reason: nodes.DrainReason(p.ID)}
+			m.Drain = &core.Drain{
+				Since: f.Now().UTC().Round(0), By: p.By, Reason: "patch " + p.ID, Purpose: core.DrainForPatch, Patch: p.ID,
+			}
 		}
 		state.Members.Put(tx, order.Node, m)
 	}

@@ -238,3 +238,46 @@ func TestDrainDuringAPatch(t *testing.T) {
 		t.Errorf("the drain is %+v", m.Drain)
 	}
 }
+
+// A patch ends its own drain, whatever its reason says. It leaves that of an operator who has copied the reason.
+func TestPatchKnowsItsDrain(t *testing.T) {
+	for name, c := range map[string]struct {
+		change     func(*core.Drain)
+		isOperator bool
+	}{
+		"other words":     {change: func(d *core.Drain) { d.Reason = "plum ladder violet" }},
+		"leader of 1.0.0": {change: func(d *core.Drain) { d.Purpose, d.Patch = "", "" }},
+		"imitation":       {change: func(*core.Drain) {}, isOperator: true},
+	} {
+		o := newFeature(t)
+		voters(t, o, "n1", "n2", "n3")
+		p, err := o.Start(t.Context(), ann, core.PatchRequest{Nodes: []string{"n2"}, Run: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		advanceTo(t, o, p.ID, core.StepDraining)
+		advanceTo(t, o, p.ID, core.StepUpdating)
+
+		if c.isOperator {
+			meta := core.Meta{Principal: "bob", Verb: "node.drain", Reason: "patch " + p.ID}
+			drains := &nodes.Commands{Engine: o.Engine, Now: o.Now}
+			if _, err := drains.DrainNode(t.Context(), meta, "n2", false); err != nil {
+				t.Fatal(err)
+			}
+		}
+		put(t, o, func(tx *state.Tx) {
+			m, _ := state.Members.Get(tx, "n2")
+			m.Drain = new(*m.Drain)
+			c.change(m.Drain)
+			state.Members.Put(tx, "n2", m)
+			state.Machines.Put(tx, "n2", core.Machine{
+				Format: 1, Node: "n2", Run: &core.MachineRun{Patch: p.ID, Ended: time.Now()},
+			})
+		})
+
+		advanceTo(t, o, p.ID, core.StepPatched)
+		if m, _ := state.Members.Get(o.State.View(), "n2"); (m.Drain != nil) != c.isOperator {
+			t.Errorf("%s: the drain is %+v", name, m.Drain)
+		}
+	}
+}

@@ -160,7 +160,7 @@ func (f *Feature) errNoneAffected(r state.Reader, services []string, vulnerabili
 		}
 	}
 	return core.Errorf(core.CodeNotFound, "no service is known to have %s", what).
-		WithHint("`instar vulnerabilities` lists the known ones, and the services whose content is not known")
+		WithHint("`%s` lists the known ones, and the services whose content is not known", core.Command("vulnerabilities"))
 }
 
 // replaceable is the revision that has the traffic of a service. While a rollout is under way, a patch waits for its

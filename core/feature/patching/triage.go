@@ -19,7 +19,7 @@ var vulnerabilityID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._:~+-]{2,99}$`)
 func checkTriage(t *core.Triage, now time.Time) error {
 	if !vulnerabilityID.MatchString(t.Vulnerability) {
 		return core.Errorf(core.CodeInvalid, "%q is not a valid id of a vulnerability (example: CVE-2021-44228)",
-			t.Vulnerability).WithHint("`instar vulnerabilities` lists them")
+			t.Vulnerability).WithHint("`%s` lists them", core.Command("vulnerabilities"))
 	}
 	if t.Service != "" {
 		if err := core.CheckName("service", t.Service); err != nil {
@@ -137,9 +137,9 @@ func (f *Feature) Reopen(ctx context.Context, meta core.Meta, id, service, pkg s
 		}
 		missing := core.Errorf(core.CodeNotFound, "no such decision about %s", id).WithObject(core.KindTriage, id)
 		if len(out.Left) > 0 {
-			return missing.WithHint("there is a broader decision: `instar vulnerabilities reopen %s` deletes it", id)
+			return missing.WithHint("there is a broader decision: `%s` deletes it", core.Command("vulnerabilities reopen", id))
 		}
-		return missing.WithHint("`instar vulnerabilities %s` shows what was decided", id)
+		return missing.WithHint("`%s` shows what was decided", core.Command("vulnerabilities", id))
 	})
 	return out, err
 }

@@ -60,7 +60,8 @@ func (f *Feature) restoreEnsembleSnapshot(
 		return core.VolumeRestore{}, core.Errorf(core.CodeNotFound,
 			"%d of the %d members of %s have a snapshot %q, and a restore needs %d",
 			len(found), e.Size, e.Name, snapshot, state.Majority(e)).
-			WithHint("`instar volume snapshot list %s` lists them, and `instar volume snapshot %[1]s` saves all members", e.Name)
+			WithHint("`%s` lists them, and `%s` saves all members", core.Command("volume snapshot list", e.Name),
+				core.Command("volume snapshot", e.Name))
 	}
 	return f.restoreMembers(tx, meta, e, found, true)
 }
@@ -168,5 +169,6 @@ func checkAnswers(r state.Reader, restore *core.VolumeRestore) error {
 	}
 	return core.Errorf(core.CodeConflict, "a restore needs the member %s, and %s", restore.Service, why).
 		WithObject(core.KindNode, restore.Node).
-		WithHint("if it is lost for good, and is off: instar cluster remove %s -wait; then restore again", restore.Node)
+		WithHint("if it is lost for good, and is off: %s; then restore again",
+			core.Command("cluster remove", restore.Node, "-wait"))
 }

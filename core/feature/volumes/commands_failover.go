@@ -131,7 +131,7 @@ func errNoCopy(service, node, why string) error {
 	}
 	return core.Errorf(core.CodeConflict, "service %q has no usable copy%s: %s", service, node, why).
 		WithObject(core.KindService, service).
-		WithHint("`instar status` shows the copies; without one, wait for the node or restore a backup")
+		WithHint("`%s` shows the copies; without one, wait for the node or restore a backup", core.Command("status"))
 }
 
 // FailOver starts a service and its group from the copy on a node. The caller accepts the loss, and confirms that a

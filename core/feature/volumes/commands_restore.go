@@ -178,7 +178,7 @@ func (f *Feature) RollbackWithData(ctx context.Context, meta core.Meta, service 
 		if e := state.EnsembleOf(tx, view.Service.Name); e != nil {
 			return rollout.Change{}, core.Errorf(core.CodeConflict,
 				"the members of %s roll back in turn, so replication would undo each restore", e.Name).
-				WithHint("`instar rollback %s`, then `instar volume restore %[1]s SNAPSHOT`", e.Name)
+				WithHint("`%s`, then `%s`", core.Command("rollback", e.Name), core.Command("volume restore", e.Name, "SNAPSHOT"))
 		}
 
 		view.RestoresData = true
@@ -192,7 +192,7 @@ func (f *Feature) RollbackWithData(ctx context.Context, meta core.Meta, service 
 		if c.Note != "" {
 			return c, core.Errorf(core.CodeConflict, "nothing is rolled back, so the data of %s does not change: %s",
 				service, c.Note).WithObject(core.KindService, service).
-				WithHint("`instar volume restore %s SNAPSHOT` brings back data alone", service)
+				WithHint("`%s` brings back data alone", core.Command("volume restore", service, "SNAPSHOT"))
 		}
 		if c.Begun == nil && !hasStartedOnData(view) {
 			return c, nil
@@ -246,7 +246,7 @@ func volumeSnapshotOfSwitch(r state.Reader, service string, revision int) (core.
 	return core.VolumeSnapshot{}, core.Errorf(core.CodeNotFound, "no snapshot of the data that revision %d of %s has left",
 		revision, service).
 		WithObject(core.KindService, service).
-		WithHint("roll back without -restore-data, which keeps the current data; then you can restore one of `instar "+
-			"volume snapshot list %s`. "+
-			"With snapshot = true in a volume, each rollout takes a snapshot, and keep_snapshots says how many stay", service)
+		WithHint("roll back without -restore-data, which keeps the current data; then you can restore one "+
+			"of `%s`. With snapshot = true in a volume, each rollout takes a snapshot, and "+
+			"keep_snapshots says how many stay", core.Command("volume snapshot list", service))
 }

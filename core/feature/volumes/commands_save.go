@@ -69,7 +69,7 @@ func (f *Feature) planSnapshot(
 func checkVolumesIdle(r state.Reader, service string) error {
 	if id := state.CurrentRollout(r, service); id != "" {
 		return core.Errorf(core.CodeConflict, "rollout %s is under way", id).WithObject(core.KindService, service).
-			WithHint("follow it with `instar rollout watch %s`, then try again", id)
+			WithHint("follow it with `%s`, then try again", core.Command("rollout watch", id))
 	}
 	return checkNoVolumeJob(r, service)
 }
@@ -82,7 +82,7 @@ func checkNoVolumeJob(r state.Reader, service string) error {
 	move, _ := state.VolumeMoveOf(r, service)
 	if move.State == core.VolumeFencing {
 		return conflict("the volumes of %s are failing over from node %s", service, move.From).
-			WithHint("try again afterwards, or end that: instar volume failover %s -cancel", service)
+			WithHint("try again afterwards, or end that: %s", core.Command("volume failover", service, "-cancel"))
 	}
 	if move.IsActive() {
 		return conflict("the volumes of %s are moving to node %s", service, move.To).
@@ -96,7 +96,7 @@ func checkNoVolumeJob(r state.Reader, service string) error {
 	}
 	if state.VolumesBusy(r, service) != "" || hasLiveVolumeSnapshot(r, service) {
 		return conflict("another snapshot or restore of the volumes of %s is under way", service).
-			WithHint("`instar volume snapshot list %s` shows it", service)
+			WithHint("`%s` shows it", core.Command("volume snapshot list", service))
 	}
 	return nil
 }
@@ -153,7 +153,7 @@ func errNothingToSave(r state.Reader, service string) error {
 		WithObject(core.KindService, service)
 	for _, v := range state.DeclaredVolumes(r, service) {
 		if v.From != "" {
-			return err.WithHint("its volume %q belongs to another service: instar volume snapshot %s", v.Name, v.From)
+			return err.WithHint("its volume %q belongs to another service: %s", v.Name, core.Command("volume snapshot", v.From))
 		}
 	}
 	return err.WithHint("`instar volume list` shows those there are")
@@ -237,7 +237,7 @@ func findVolumeSnapshot(r state.Reader, service, name string) (core.VolumeSnapsh
 	if !there {
 		return s, core.Errorf(core.CodeNotFound, "the volumes of %q have no snapshot %q", service, name).
 			WithObject(core.KindVolumeSnapshot, core.VolumeSnapshotID(service, name)).
-			WithHint("`instar volume snapshot list` shows those there are")
+			WithHint("`%s` shows those there are", core.Command("volume snapshot list"))
 	}
 	return s, nil
 }

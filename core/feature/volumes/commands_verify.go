@@ -84,7 +84,7 @@ func findVerifiable(r state.Reader, service string) (state.Replicated, error) {
 			WithObject(core.KindNode, g.Node).WithHint("a comparison needs the volume and its copy")
 	case !g.HasWholeCopy(r):
 		return g, core.Errorf(core.CodeConflict, "service %q has no complete copy yet", service).
-			WithObject(core.KindService, service).WithHint("`instar status` says why")
+			WithObject(core.KindService, service).WithHint("`%s` says why", core.Command("status"))
 	}
 	return g, state.CheckLevel(r, "the comparison of copies", core.LevelVerified)
 }

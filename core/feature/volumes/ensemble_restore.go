@@ -43,7 +43,7 @@ func (s *step) freeMembers(own *core.VolumeRestore) bool {
 		users = append(users, state.Started(state.DataUsers(s.tx, r.Service, r.Has))...)
 	}
 
-	s.stopUsers(users, "ensemble "+own.Member.Ensemble+" is restored")
+	s.stopUsers(users, need{why: "ensemble " + own.Member.Ensemble + " is restored"})
 	if len(users) > 0 {
 		return false
 	}

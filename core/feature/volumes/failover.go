@@ -167,7 +167,7 @@ func (s *step) advanceFailover(name string, waited time.Duration) time.Duration 
 	isAskedToStop := m.Failover.Silent.IsZero() && m.Failover.Confirmed
 	if isAskedToStop {
 		users := s.liveUsersOf(&m)
-		s.stopUsers(users, "it fails over to node "+m.To)
+		s.stopUsers(users, need{why: "it fails over to node " + m.To})
 		switch {
 		case len(users) == 0:
 			left = 0
@@ -231,14 +231,16 @@ func (s *step) whyWithdrawn(m *core.VolumeMove, g *state.Replicated) string {
 
 // switchToCopy ends a failover whose fence is complete, unless it needs a report or an operator.
 func (s *step) switchToCopy(m *core.VolumeMove, g *state.Replicated) {
-	best, why := s.newestReport(m, g)
-	if best.Node != "" {
-		m.Failover.Taken, m.Failover.Loss = best.Taken, lossOf(m.Failover, best.At.Sub(best.Taken), m.Created)
+	best := s.newestReport(m, g)
+	why := best.refusal
+	if best.state == copyReady {
+		m.Failover.Taken = best.report.Taken
+		m.Failover.Loss = lossOf(m.Failover, lagOf(&best.report), m.Created)
 		why = s.whyNotAutomatic(m, g)
 	}
 	switch {
-	case why == "" && best.Node != "":
-		m.To = best.Node
+	case best.state == copyReady && why == "":
+		m.To = best.report.Node
 		s.failOver(m)
 	case m.Failover.Confirmed && why != "":
 		s.failMove(m, why)
@@ -248,27 +250,55 @@ func (s *step) switchToCopy(m *core.VolumeMove, g *state.Replicated) {
 	}
 }
 
-// newestReport returns the report of the newest copy from which the services can start. Without one it returns the
-// reason, which is empty while a report is expected.
-func (s *step) newestReport(m *core.VolumeMove, g *state.Replicated) (best core.VolumeStatus, why string) {
-	why = "there is no copy"
+// copyState says whether the services can start from a copy.
+type copyState int
+
+const (
+	copyRefused copyState = iota
+	copyPending           // its node has not reported yet
+	copyReady
+)
+
+// copyChoice is the result of the search for a copy.
+type copyChoice struct {
+	state   copyState
+	report  core.VolumeStatus // of the newest copy that is ready
+	refusal string            // why the last copy is refused
+}
+
+// newestReport returns the newest copy from which the services can start. Without one, it returns what is known of the
+// last copy.
+func (s *step) newestReport(m *core.VolumeMove, g *state.Replicated) copyChoice {
+	best := copyChoice{state: copyRefused, refusal: "there is no copy"}
 	for _, replica := range g.Replicas(s.tx) {
 		if m.To != "" && m.To != replica.Node {
 			continue
 		}
-		report, there := state.VolumeStatuses.Get(s.tx, core.VolumeStatusID(replica.Node, m.Service, m.Name))
-		switch err := checkCanFailOver(s.tx, g, replica.Node); {
-		case err != nil:
-			why = err.Message
-		case !there:
-			why = ""
-		case report.State != core.VolumeSaved:
-			why = report.Failure
-		case best.Node == "" || report.At.Sub(report.Taken) < best.At.Sub(best.Taken):
-			best = report
+
+		next := s.judgeCopy(m, g, replica.Node)
+		isNewer := next.state == copyReady && lagOf(&next.report) < lagOf(&best.report)
+		if best.state != copyReady || isNewer {
+			best = next
 		}
 	}
-	return best, why
+	return best
+}
+
+func lagOf(report *core.VolumeStatus) time.Duration { return report.At.Sub(report.Taken) }
+
+func (s *step) judgeCopy(m *core.VolumeMove, g *state.Replicated, node string) copyChoice {
+	if err := checkCanFailOver(s.tx, g, node); err != nil {
+		return copyChoice{state: copyRefused, refusal: err.Message}
+	}
+
+	report, hasReported := state.VolumeStatuses.Get(s.tx, core.VolumeStatusID(node, m.Service, m.Name))
+	switch {
+	case !hasReported:
+		return copyChoice{state: copyPending}
+	case report.State != core.VolumeSaved:
+		return copyChoice{state: copyRefused, refusal: report.Failure}
+	}
+	return copyChoice{state: copyReady, report: report}
 }
 
 func checkCanFailOver(r state.Reader, g *state.Replicated, to string) *core.Error {

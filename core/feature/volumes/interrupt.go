@@ -31,7 +31,8 @@ func (c *controller) interrupt(ctx context.Context) error {
 				if state.EnsembleOf(tx, inst.Service) != nil {
 					continue // its planner stops it, in its turn
 				}
-				inst.Interrupted, inst.Reason = true, "node "+node+" is drained, and the instance cannot move"
+				inst.Interrupted = true
+				inst.AskReplacement("node " + node + " is drained, and the instance cannot move")
 				state.Instances.Put(tx, inst.ID, inst)
 				if svc, _ := state.Services.Get(tx, inst.Service); svc.Unplaced != nil &&
 					state.InterruptedAt(tx, inst.Service) != "" {

@@ -46,7 +46,7 @@ func (f *Feature) AcceptLoss(
 		}
 		if len(found) == 0 {
 			return core.Errorf(core.CodeNotFound, "service %q has no such loss, or it is accepted already", service).
-				WithObject(core.KindService, service).WithHint("`instar status` lists the losses")
+				WithObject(core.KindService, service).WithHint("`%s` lists the losses", core.Command("status"))
 		}
 
 		for _, id := range found {

@@ -152,13 +152,15 @@ func (s *step) beginSwitch(m *core.VolumeMove) {
 	s.putMove(m, core.VerbVolumeReady, "node "+m.To+" has a first copy")
 }
 
-func moveReason(m *core.VolumeMove) string { return "its data moves to node " + m.To }
+func needOfMove(m *core.VolumeMove) need {
+	return need{job: m.Job(), why: "its data moves to node " + m.To}
+}
 
 // stopForMove asks for the replacement of the instances, stops them when all successors are prepared, and begins the
 // last copy when they have ended.
 func (s *step) stopForMove(m *core.VolumeMove) {
 	old := slices.DeleteFunc(s.usersOf(m), func(u state.DataUser) bool { return u.Node == m.To })
-	s.replaceUsers(old, moveReason(m))
+	s.replaceUsers(old, needOfMove(m))
 	started, arePrepared := state.Started(old), true
 	for _, user := range started {
 		svc, _ := state.Services.Get(s.tx, user.Service)
@@ -177,7 +179,7 @@ func (s *step) stopForMove(m *core.VolumeMove) {
 		m.State = core.VolumeSending
 		s.putMove(m, core.VerbVolumeSend, "no instance uses the data")
 	case arePrepared:
-		s.stopUsers(started, moveReason(m))
+		s.stopUsers(started, needOfMove(m))
 	}
 }
 
@@ -250,9 +252,9 @@ func (s *step) failMove(m *core.VolumeMove, why string) {
 		case !m.IsSwitching() || inst.Run != "" || inst.Interrupted || inst.Desired != core.DesiredRun:
 			continue
 		case inst.Node == m.To:
-			inst.Reason = "its data stays on node " + m.From
-		case inst.Reason == moveReason(m):
-			inst.Reason = ""
+			inst.AskReplacement("its data stays on node " + m.From)
+		case inst.IsReplacedForMove(m):
+			inst.AskReplacement("")
 		}
 		state.Instances.Put(s.tx, inst.ID, inst.Instance)
 	}

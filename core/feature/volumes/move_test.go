@@ -136,3 +136,51 @@ func TestRolloutFailsAMove(t *testing.T) {
 		t.Errorf("the move is %+v, and the volume on %s", move, vol.Node)
 	}
 }
+
+// A cancelled move takes its request for a replacement back, but not that of an operator.
+func TestCancelledMoveFreesItsInstance(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*core.Instance)
+		isFree bool
+	}{
+		"other words":     {func(inst *core.Instance) { inst.Reason = "plum ladder violet" }, true},
+		"leader of 1.0.0": {func(inst *core.Instance) { inst.AskedBy = "" }, true},
+		"restart":         {func(inst *core.Instance) { inst.AskReplacement("restart") }, false},
+	} {
+		f := withDatabase(t, func(*core.Spec, map[string]*core.Node) {})
+		meta := core.Meta{Principal: "local:ann", Verb: "test"}
+		move, err := f.MoveVolumes(t.Context(), meta, "shop", "n2")
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		f.write(t, func(tx *state.Tx) {
+			state.Instances.Put(tx, "shop-a", core.Instance{
+				Format: core.Format, ID: "shop-a", Service: "shop", Revision: 2, Node: "n1", Desired: core.DesiredRun,
+			})
+			s := &step{tx: tx, service: "shop", now: time.Now()}
+			s.beginSwitch(&move)
+			s.stopForMove(&move)
+
+			inst, _ := state.Instances.Get(tx, "shop-a")
+			if inst.Reason == "" {
+				t.Errorf("%s: the move does not replace the instance", name)
+			}
+			c.change(&inst)
+			state.Instances.Put(tx, inst.ID, inst)
+		})
+
+		if _, err := f.CancelMove(t.Context(), meta, "shop"); err != nil {
+			t.Fatal(err)
+		}
+		f.write(t, func(tx *state.Tx) {
+			cancelled, _ := state.VolumeMoveOf(tx, "shop")
+			if cancelled.State != core.VolumeFailed {
+				(&step{tx: tx, service: "shop", now: time.Now()}).advanceMove(&cancelled)
+			}
+		})
+		if inst, _ := state.Instances.Get(f.State.View(), "shop-a"); (inst.Reason == "") != c.isFree {
+			t.Errorf("%s: the instance is %+v", name, inst)
+		}
+	}
+}

@@ -217,7 +217,7 @@ func checkCopiesKept(r state.Reader, service string) error {
 		if mayBeLast && !canSetAside(r, replica.Node) {
 			return core.Errorf(core.CodeConflict, "the copy on node %s may have the newest data of %s, and that node's "+
 				"version of instard would delete it", replica.Node, service).WithObject(core.KindService, service).
-				WithHint("upgrade that node first, or start from the copy: instar volume failover %s", service)
+				WithHint("upgrade that node first, or start from the copy: %s", core.Command("volume failover", service))
 		}
 	}
 	return nil

@@ -41,7 +41,7 @@ func (f *Feature) AcceptVolumes(
 	receipt, err := f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		if revert := state.RevertOf(tx, service); revert == nil || !revert.Found.Equal(found) {
 			return core.Errorf(core.CodeNotFound, "service %q is not held for such a revert", service).
-				WithObject(core.KindService, service).WithHint("`instar status` lists the services that are held")
+				WithObject(core.KindService, service).WithHint("`%s` lists the services that are held", core.Command("status"))
 		}
 		if move, _ := state.VolumeMoveOf(tx, service); move.IsActive() {
 			return checkNoVolumeJob(tx, service)
@@ -98,7 +98,7 @@ func (s *step) holdReverted() {
 	}
 
 	g, _ := state.ReplicatedOf(s.tx, s.service)
-	s.stopUsers(state.Started(s.usersOf(&core.VolumeMove{Volumes: g.Volumes})), why)
+	s.stopUsers(state.Started(s.usersOf(&core.VolumeMove{Volumes: g.Volumes})), need{why: why})
 }
 
 // forgetRevert ends the hold of volumes that have no copies any more. The node of the newer copy sets that aside.

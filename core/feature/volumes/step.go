@@ -79,7 +79,7 @@ func (s *step) advanceVolumeSnapshot(v *core.VolumeSnapshot) {
 			s.prepareLive(v)
 		} else if why := s.obsoleteReason(v); why != "" {
 			s.endVolumeSnapshot(v, core.VolumeFailed, why)
-		} else if s.freeData(v.Has, snapshotReason(v)) {
+		} else if s.freeData(v.Has, needOfSnapshot(v)) {
 			v.State, v.Taken = core.VolumeSaving, s.now
 			s.putVolumeSnapshot(v, core.VerbVolumeSave, "no instance uses the data")
 		}
@@ -161,7 +161,7 @@ func (s *step) advanceRestore(r *core.VolumeRestore) {
 			r.State, r.Failure = core.VolumeFailed, fmt.Sprintf("the data that it would replace is not saved: %s", saved.Failure)
 		case s.undoState(r) != core.VolumeSaved:
 		case r.Member.Held: // see advanceMembers
-		case s.freeData(r.Has, "its data goes back to snapshot "+state.VolumeSnapshotName(r)):
+		case s.freeData(r.Has, need{why: "its data goes back to snapshot " + state.VolumeSnapshotName(r)}):
 			r.State, reason = core.VolumeRestoring, "no instance uses the data"
 		}
 	case core.VolumeWaiting, core.VolumeRestoring:

@@ -51,11 +51,13 @@ func (s *step) awaitsTurn(v *core.VolumeSnapshot) bool {
 // keepUsers takes back the replacements that a snapshot has asked for.
 func (s *step) keepUsers(v *core.VolumeSnapshot) {
 	for _, user := range state.DataUsers(s.tx, s.service, v.Has) {
-		if user.Desired == core.DesiredRun && user.Reason == snapshotReason(v) {
-			user.Reason = ""
+		if user.Desired == core.DesiredRun && user.IsReplacedForSnapshot(v) {
+			user.AskReplacement("")
 			state.Instances.Put(s.tx, user.ID, user.Instance)
 		}
 	}
 }
 
-func snapshotReason(v *core.VolumeSnapshot) string { return "snapshot " + v.ID() + " of its data" }
+func needOfSnapshot(v *core.VolumeSnapshot) need {
+	return need{job: v.Job(), why: "snapshot " + v.ID() + " of its data"}
+}

@@ -18,9 +18,21 @@ func runningTask(users []state.DataUser) string {
 	return ""
 }
 
+// need says what needs the data without its users.
+type need struct {
+	job string // for Instance.AskedBy; empty: the request is never taken back
+	why string
+}
+
+// mark asks for the replacement of an instance.
+func (n need) mark(inst *core.Instance) {
+	inst.Reason = n.why
+	inst.AskedBy = n.job
+}
+
 // stopUsers stops the next of the started users of some data. Callers end before the services that they call, because
 // their last requests need those. Tasks are not interrupted, and no instance stops before they have ended.
-func (s *step) stopUsers(users []state.DataUser, why string) {
+func (s *step) stopUsers(users []state.DataUser, n need) {
 	if len(users) == 0 || runningTask(users) != "" {
 		return
 	}
@@ -33,16 +45,17 @@ func (s *step) stopUsers(users []state.DataUser, why string) {
 			return calls.Reached(other.Service)[user.Service] && !calls.Reached(user.Service)[other.Service]
 		}
 		if !slices.ContainsFunc(users, isCaller) {
-			user.Interrupted, user.Reason = true, why
+			user.Interrupted = true
+			n.mark(&user.Instance)
 			state.Instances.Put(s.tx, user.ID, user.Instance)
-			s.tx.Describe(core.VerbInstanceReplace, why)
+			s.tx.Describe(core.VerbInstanceReplace, n.why)
 		}
 	}
 }
 
 // freeData reports whether no instance uses the selected volumes. Otherwise it requests the replacement of their users;
 // the new instances wait for the snapshot or restore.
-func (s *step) freeData(selects func(volume string) bool, why string) bool {
+func (s *step) freeData(selects func(volume string) bool, n need) bool {
 	if restore, _ := state.VolumeRestores.Get(s.tx, s.service); restore.Member.Held && restore.IsActive() {
 		return s.freeMembers(&restore)
 	}
@@ -55,9 +68,9 @@ func (s *step) freeData(selects func(volume string) bool, why string) bool {
 		return true
 	case state.AnyShares(users), state.IsBeingFilled(s.tx, s.service), isRollingBack(s.tx, s.service),
 		s.waitsForSource(users):
-		s.stopUsers(users, why)
+		s.stopUsers(users, n)
 	case exists && !svc.Deleting && state.CurrentRollout(s.tx, s.service) == "": // else they end without a request
-		s.replaceUsers(users, why)
+		s.replaceUsers(users, n)
 	}
 	return false
 }
@@ -71,12 +84,12 @@ func (s *step) waitsForSource(users []state.DataUser) bool {
 }
 
 // replaceUsers lets the planner prepare the successors of instances.
-func (s *step) replaceUsers(users []state.DataUser, why string) {
+func (s *step) replaceUsers(users []state.DataUser, n need) {
 	for _, user := range users {
 		if user.Run == "" && user.Desired == core.DesiredRun && user.Reason == "" {
-			user.Reason = why
+			n.mark(&user.Instance)
 			state.Instances.Put(s.tx, user.ID, user.Instance)
-			s.tx.Describe(core.VerbInstanceReplace, why)
+			s.tx.Describe(core.VerbInstanceReplace, n.why)
 		}
 	}
 }

@@ -220,7 +220,9 @@ func (c *carrier) fail(err error) time.Duration {
 		c.log.Warn("the route is not in effect", "error", err)
 	}
 	if sdk.CodeOf(err) != sdk.CodeUnavailable || now.Sub(c.trouble) > slowAfter {
-		c.status.Failure = cause.Keep(c.status.Failure, err.Error())
+		if failure := cause.Keep(c.status.Failure, err.Error()); failure != c.status.Failure {
+			c.status.Failure, c.status.Unreached = failure, unreachedNode(err)
+		}
 		c.report()
 	}
 	return c.retry.Next()
@@ -230,7 +232,7 @@ func (c *carrier) fail(err error) time.Duration {
 func (c *carrier) succeed(view *state.View, route *core.Route, seen *sdk.Observation) time.Duration {
 	c.retry.Reset()
 	c.trouble = time.Time{}
-	c.status.Failure = ""
+	c.status.Failure, c.status.Unreached = "", ""
 	if c.status.Generation != route.Generation || c.status.AppliedAt.IsZero() {
 		c.status.Generation, c.status.AppliedAt, c.status.Drift = route.Generation, time.Now().UTC(), nil
 		c.drain.Reset()

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"time"
 
@@ -28,6 +27,22 @@ func failureOf(err error) core.Failure {
 	return f
 }
 
+// exitFailure converts what a driver knows of the end of an instance. exit may be nil.
+func exitFailure(exit *sdk.Exit) core.Failure {
+	f := core.Failure{Kind: core.FailureExited, Message: exitMessage(exit)}
+	if exit == nil {
+		return f
+	}
+
+	if exit.Code >= 0 || exit.Signal != "" {
+		f.Exit = &core.Exit{Code: exit.Code, Signal: exit.Signal}
+	}
+	if exit.OOM || core.MentionsMemory(exit.Message) {
+		f.Kind = core.FailureOutOfMemory
+	}
+	return f
+}
+
 // exitMessage describes how an instance has ended.
 func exitMessage(exit *sdk.Exit) string {
 	switch {
@@ -37,12 +52,10 @@ func exitMessage(exit *sdk.Exit) string {
 		return exit.Message
 	case exit.OOM:
 		return "ended because it ran out of memory"
-	case exit.Signal != "":
-		return "ended by " + exit.Signal
-	case exit.Code < 0:
+	case exit.Signal == "" && exit.Code < 0:
 		return "exited with an unknown status"
 	}
-	return fmt.Sprintf("exited with status %d", exit.Code)
+	return core.Exit{Code: exit.Code, Signal: exit.Signal}.Text()
 }
 
 // lastLines returns the last lines of the instance's output for a record.

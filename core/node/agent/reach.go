@@ -78,6 +78,24 @@ func (c *carrier) reachable(route *core.Route) reached {
 	return reached{Route: &translated, cut: preview}
 }
 
+// unreachedError says that an instance on a node cannot be reached.
+type unreachedError struct {
+	node  string // empty: unknown
+	cause error
+}
+
+func (e *unreachedError) Error() string { return e.cause.Error() }
+func (e *unreachedError) Unwrap() error { return e.cause }
+
+// unreachedNode returns the node of the instance that an error of a route blames; empty: none.
+func unreachedNode(err error) string {
+	var unreached *unreachedError
+	if errors.As(err, &unreached) {
+		return unreached.node
+	}
+	return ""
+}
+
 // reachPool replaces the addresses of one pool. The error means that it has endpoints, and none is reachable.
 func (c *carrier) reachPool(ctx context.Context, pool core.Pool) (core.Pool, error) {
 	wanted := pool.Endpoints
@@ -88,7 +106,8 @@ func (c *carrier) reachPool(ctx context.Context, pool core.Pool) (core.Pool, err
 		address, err := c.agent.cfg.Relays.Reach(ctx, c.agent.view(), e)
 		if err != nil {
 			failed++
-			first = cmp.Or(first, err)
+			inst, _ := state.Instances.Get(c.agent.view(), e.Instance)
+			first = cmp.Or[error](first, &unreachedError{node: inst.Node, cause: err})
 		}
 		if address != "" {
 			pool.Endpoints = append(pool.Endpoints, core.Endpoint{Instance: e.Instance, Address: address})

@@ -58,12 +58,15 @@ func (w *worker) exited(ctx context.Context, exit *sdk.Exit) {
 		return
 	}
 
-	if exit != nil && (exit.Code >= 0 || exit.Signal != "") && w.isTask() {
+	failure := exitFailure(exit)
+	if failure.Exit != nil && w.isTask() {
 		w.mu.Lock()
-		w.status.Exit = &core.Exit{Code: exit.Code, Signal: exit.Signal}
+		w.status.Exit = failure.Exit
 		w.mu.Unlock()
 	}
-	w.fail(ctx, core.InstanceFailed, core.Failure{Message: w.withFence(exitMessage(exit))})
+
+	failure.Message = w.withFence(failure.Message)
+	w.fail(ctx, core.InstanceFailed, failure)
 }
 
 // hasCompleted reports whether the program of a service with may_complete has done its work.

@@ -84,7 +84,7 @@ func (e *inUseError) Error() string { return e.reason }
 func errInUse(view *state.View, source, instance string) error {
 	reason := fmt.Sprintf("instance %s still writes to %s", instance, source)
 	if _, known := state.Instances.Get(view, instance); !known {
-		reason += "; to stop it: " + findings.StopUnknownCommand
+		reason += "; to stop it: " + findings.StopUnknownCommand.String()
 	}
 	return &inUseError{reason}
 }

@@ -98,7 +98,7 @@ func (s *Source) dialService(ctx context.Context, run *core.TaskRun) (io.ReadWri
 		svc, _ := state.Services.Get(view, run.Service)
 		if svc.Count == 0 || time.Since(began) > connectPatience {
 			return nil, core.Errorf(core.CodeConflict, "service %q cannot be reached: %w", run.Service, failure).
-				WithHint("instar status %s", run.Service)
+				WithHint("%s", core.Command("status", run.Service))
 		}
 		if err := retry.Pause(ctx, time.Second/4); err != nil {
 			return nil, err

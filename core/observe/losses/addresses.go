@@ -16,26 +16,28 @@ func ofHolder(a *core.AddressView, node string) []core.Risk {
 		return nil
 	}
 
-	hint := "add a node with a traffic target in its subnet"
+	hint := core.Hintf("add a node with a traffic target in its subnet")
 	if len(a.Unable) > 0 {
-		hint = "keepalived does not work on " + english.And(a.Unable) + ": `instar status` says why"
+		hint = core.Hintf("keepalived does not work on %s: `%s` says why", english.And(a.Unable), core.Command("status"))
 	}
-	return finding(core.SeverityCritical, hint, "no other reachable node can hold address %s", a.Address.Name)
+	return finding(core.LossAddress, core.SeverityCritical, hint, "no other reachable node can hold address %s",
+		a.Address.Name)
 }
 
 // ofAddress names an address that does not have one known holder.
 func ofAddress(a *core.AddressView) []core.Risk {
-	const inspect = "`instar status` says why"
+	inspect := core.Hintf("`%s` says why", core.Command("status"))
 	switch name := a.Address.Name; {
 	case len(a.Holders) == 1:
 		return nil
 	case len(a.Holders) > 1:
-		return finding(core.SeverityCritical, inspect, "address %s is held by %s", name, english.And(a.Holders))
+		return finding(core.ProblemAddress, core.SeverityCritical, inspect, "address %s is held by %s", name,
+			english.And(a.Holders))
 	case a.Address.Paused != "":
-		return finding(core.SeverityWarning, inspect, "address %s is paused since a restore", name)
+		return finding(core.ProblemAddress, core.SeverityWarning, inspect, "address %s is paused since a restore", name)
 	case len(a.Unreachable) > 0:
-		return finding(core.SeverityWarning, inspect, "the holder of address %s is unknown", name)
+		return finding(core.ProblemAddress, core.SeverityWarning, inspect, "the holder of address %s is unknown", name)
 	default:
-		return finding(core.SeverityCritical, inspect, "no node holds address %s", name)
+		return finding(core.ProblemAddress, core.SeverityCritical, inspect, "no node holds address %s", name)
 	}
 }

@@ -15,8 +15,9 @@ func ofArtifacts(v *state.View, status *core.ClusterStatus, node string) (out []
 		if !slices.Equal(status.NodesWithCopy(artifact.Digest), []string{node}) {
 			continue
 		}
-		risk := finding(core.SeverityWarning,
-			"`instar status` names copies that fail; two nodes need the driver "+revision.Spec.Compute.Driver,
+		risk := finding(core.LossArtifact, core.SeverityWarning,
+			core.Hintf("`%s` names copies that fail; two nodes need the driver %s", core.Command("status"),
+				revision.Spec.Compute.Driver),
 			"service %s would lose the only verified copy of %s", name, artifact.Source)[0]
 		risk.Service = name
 		out = append(out, risk)

@@ -18,7 +18,9 @@ import (
 func (f *Facts) ofBackups() []core.Risk {
 	out := append(f.ofRepository(), f.ofSchedules()...)
 	if len(out) == 0 {
-		out = finding(core.SeverityWarning, "instar backup init ADDRESS, then instar backup schedule NAME -at @daily",
+		out = finding(core.ProblemNoBackup, core.SeverityWarning,
+			core.Hintf("%s, then %s", core.Command("backup init", "ADDRESS"),
+				core.Command("backup schedule", "NAME", "-at", "@daily")),
 			"no backups are set up")
 	}
 	return slices.Concat(out, f.ofUnsaved(), f.ofBackupDrills(), f.ofDrill())
@@ -41,14 +43,19 @@ func (f *Facts) describeBackup(vol *core.Volume) string {
 
 // ofSoleVolume says what would be left of a volume of a standalone node.
 func (f *Facts) ofSoleVolume(vol *core.Volume) core.Risk {
-	r := core.Risk{Service: vol.Service, Message: "volume " + vol.ID() + " has no copy, and " + f.describeBackup(vol)}
+	r := core.Risk{
+		Code: core.LossVolume, Service: vol.Service, Loss: new(pause(core.LosesUnsavedData)),
+		Message: "volume " + vol.ID() + " has no copy, and " + f.describeBackup(vol),
+	}
 	switch hint := state.FirstBackupHint(f.View, vol); {
 	case !state.LastBackup(f.View, vol).IsZero():
 		r.Severity = core.SeverityNotice
-	case hint == "":
-		r.Severity, r.Hint = core.SeverityWarning, "whether it is saved in another way is unknown to this check"
+	case hint.IsZero():
+		r.Severity = core.SeverityWarning
+		r.SetHint(core.Hintf("whether it is saved in another way is unknown to this check"))
 	default:
-		r.Severity, r.Hint = core.SeverityCritical, hint
+		r.Severity = core.SeverityCritical
+		r.SetHint(hint)
 	}
 	return r
 }
@@ -73,30 +80,34 @@ func (f *Facts) ofRepository() []core.Risk {
 	}
 	switch {
 	case len(found) > 0:
-		return finding(found[0].Severity, found[0].Hint, "%s, and %s", last, strings.Join(summaries, "; "))
+		return finding(found[0].Code, found[0].Severity, found[0].Hint, "%s, and %s", last, strings.Join(summaries, "; "))
 	case r.Complete.IsZero():
-		return finding(core.SeverityWarning, "instar backup create", "%s", last)
+		return finding(core.ProblemNoBackup, core.SeverityWarning, core.Command("backup create").Hint(), "%s", last)
 	case len(r.Schedules) == 0:
-		return finding(core.SeverityWarning, "add one with instar backup schedule NAME -at @daily",
+		return finding(core.FindingUnscheduled, core.SeverityWarning,
+			core.Hintf("add one with %s", core.Command("backup schedule", "NAME", "-at", "@daily")),
 			"%s, and there is no schedule", last)
 	}
-	return finding(core.SeverityNotice, "", "%s", last)
+	return finding(core.FindingLastBackup, core.SeverityNotice, core.Hint{}, "%s", last)
 }
 
 func (f *Facts) ofSchedules() (out []core.Risk) {
 	schedules := maps.Collect(state.Schedules.All(f.View))
-	const inspect = "`instar snapshot schedule list` shows its state"
+	inspect := core.Hintf("`%s` shows its state", core.Command("snapshot schedule list"))
 	for _, name := range slices.Sorted(maps.Keys(schedules)) {
 		s := schedules[name]
 		if s.Last == nil {
-			out = append(out, finding(core.SeverityWarning, inspect, "schedule %s has no snapshot yet", name)...)
+			out = append(out, finding(core.ProblemSnapshots, core.SeverityWarning, inspect, "schedule %s has no snapshot yet",
+				name)...)
 			continue
 		}
-		severity, hint, age := core.SeverityNotice, "", f.age(s.Last.Time)
+		age := f.age(s.Last.Time)
+		severity, hint := core.SeverityNotice, core.Hint{}
 		if s.Failing != nil || age > 2*s.Every {
 			severity, hint = core.SeverityWarning, inspect
 		}
-		out = append(out, finding(severity, hint, "the last snapshot of schedule %s is %s old", name, age)...)
+		out = append(out, finding(core.FindingLastSnapshot, severity, hint, "the last snapshot of schedule %s is %s old",
+			name, age)...)
 	}
 	return out
 }
@@ -115,27 +126,30 @@ func (f *Facts) ofBackupDrills() []core.Risk {
 			never = append(never, name)
 		case last.Outcome != core.DrillFailed:
 			message := fmt.Sprintf("the drill of %s, %s ago: %s", name, f.age(last.At), last.Text())
-			out = append(out, core.Risk{Severity: core.SeverityNotice, Service: name, Message: message})
+			out = append(out, core.Risk{
+				Code: core.FindingLastDrill, Severity: core.SeverityNotice, Service: name, Message: message,
+			})
 		}
 	}
 
 	if len(never) == 0 {
 		return out
 	}
-	return append(out, finding(core.SeverityNotice, "instar backup drill",
+	return append(out, finding(core.FindingNoDrill, core.SeverityNotice, core.Command("backup drill").Hint(),
 		"no drill has tested the backup of %s", english.Some(never, 5))...)
 }
 
 func (f *Facts) ofDrill() []core.Risk {
-	const command = "instar snapshot drill -in PLACE"
+	command := core.Command("snapshot drill", "-in", "PLACE")
 	switch drill, isDone := state.Drills.Get(f.View, core.DrillObject); {
 	case drill.Failure != "":
-		return finding(core.SeverityWarning, "remove the cause, then: "+command,
+		return finding(core.ProblemDrillFailed, core.SeverityWarning, core.Hintf("remove the cause, then: %s", command),
 			"the last drill failed %s ago: %s", f.age(drill.At), drill.Failure)
 	case isDone:
-		return finding(core.SeverityNotice, "", "the last drill restored a snapshot %s ago", f.age(drill.At))
+		return finding(core.FindingLastDrill, core.SeverityNotice, core.Hint{}, "the last drill restored a snapshot %s ago",
+			f.age(drill.At))
 	case len(f.ofSchedules()) > 0:
-		return finding(core.SeverityNotice, command, "no drill has tested a snapshot")
+		return finding(core.FindingNoDrill, core.SeverityNotice, command.Hint(), "no drill has tested a snapshot")
 	}
 	return nil
 }

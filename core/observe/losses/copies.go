@@ -11,25 +11,28 @@ import (
 // ofComparisons says when each copy of volumes was last verified.
 func (f *Facts) ofComparisons() (out []core.Risk) {
 	for _, g := range state.AllReplicated(f.View) {
-		command := "instar volume verify " + g.Service
+		command := core.Command("volume verify", g.Service)
 		if c := g.Differed(f.View); c != nil {
 			out = append(out, core.Risk{
-				Service: g.Service, Severity: core.SeverityWarning, Hint: "`instar status` names the files. Then: " + command,
+				Code: core.ProblemCopyDiffered, Service: g.Service, Severity: core.SeverityWarning,
 				Message: fmt.Sprintf("the copy of %s on %s differed %s ago", g.Service, c.Node, f.age(c.Ended)),
-			})
+			}.WithHint("`%s` names the files. Then: %s", core.Command("status"), command))
 		}
 
 		for _, replica := range g.Replicas(f.View) {
-			r := core.Risk{Service: g.Service, Severity: core.SeverityNotice, Hint: command}
+			r := core.Risk{Code: core.FindingLastComparison, Service: g.Service, Severity: core.SeverityNotice}
+			r.SetHint(command.Hint())
 			when := "never verified"
 			if !replica.Verified.IsZero() {
-				when, r.Hint = fmt.Sprintf("last verified %s ago", f.age(replica.Verified)), ""
+				when = fmt.Sprintf("last verified %s ago", f.age(replica.Verified))
+				r.SetHint(core.Hint{})
 			}
 
 			switch c := replica.Comparison; {
 			case c == nil:
 			case !c.IsComplete():
-				r.Severity, r.Hint = core.SeverityWarning, command
+				r.Severity = core.SeverityWarning
+				r.SetHint(command.Hint())
 				when += "; its last comparison has failed: " + c.Failure
 			case c.Changing > 0:
 				when += ", except " + english.Count(c.Changing, "file") + " that kept changing"

@@ -19,11 +19,11 @@ func (l *loss) ofEnsembles() (out []core.Risk) {
 // ofEnsemble assumes that the engine needs a majority. It promises no writes: instar does not know how they replicate.
 func (l *loss) ofEnsemble(e *core.EnsembleSpec) []core.Risk {
 	var lost []string
-	left, election := 0, ""
+	left, hasPrimary := 0, false
 	for _, m := range state.EnsembleMembers(l.View, e) {
 		switch {
 		case m.Node == l.node && m.Primary:
-			lost, election = append(lost, m.Service), ", once it has elected another primary"
+			lost, hasPrimary = append(lost, m.Service), true
 		case m.Node == l.node:
 			lost = append(lost, m.Service)
 		case m.Ready && l.survives(m.Node):
@@ -31,23 +31,30 @@ func (l *loss) ofEnsemble(e *core.EnsembleSpec) []core.Risk {
 		}
 	}
 
-	severity, hint := core.SeverityNotice, "whether it loses writes depends on the settings of its replication"
+	severity, hint := core.SeverityNotice, core.Hintf("whether it loses writes depends on the settings of its replication")
 	switch {
 	case len(lost) == 0:
 		return nil
 	case len(lost) > 1:
-		severity, hint = core.SeverityWarning, "move one to a node without a member: instar volume move "+lost[1]+" -to NODE"
+		severity, hint = core.SeverityWarning,
+			core.Hintf("move one to a node without a member: %s", core.Command("volume move", lost[1], "-to", "NODE"))
 	case e.Size < 3:
-		hint = "only an ensemble of 3 or more has a majority without one member"
+		hint = core.Hintf("only an ensemble of 3 or more has a majority without one member")
 	case left < state.Majority(e):
-		hint = "`instar status " + e.Name + "` says why other members are not ready"
+		hint = core.Hintf("`%s` says why other members are not ready", core.Command("status", e.Name))
 	}
 
 	if left < state.Majority(e) {
-		return finding(core.SeverityCritical, hint,
+		return costing(pause(core.LosesUnknownData), finding(core.LossMajority, core.SeverityCritical, hint,
 			"ensemble %s would lose %s, and have no majority: %d of %d members would be ready",
-			e.Name, english.And(lost), left, e.Size)
+			e.Name, english.And(lost), left, e.Size))
 	}
-	return finding(severity, hint, "ensemble %s would lose %s, and go on with %d of %d members%s",
-		e.Name, english.And(lost), left, e.Size, election)
+
+	election := ""
+	if hasPrimary {
+		election = ", once it has elected another primary"
+	}
+	return costing(core.Loss{Pauses: hasPrimary, Data: core.LosesUnknownData},
+		finding(core.LossMember, severity, hint, "ensemble %s would lose %s, and go on with %d of %d members%s",
+			e.Name, english.And(lost), left, e.Size, election))
 }

@@ -2,7 +2,6 @@
 package losses
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -14,7 +13,7 @@ import (
 	"github.com/instarhq/instar/core/state/targets"
 )
 
-const addVoters = "bring unreachable voters back, or add voters until there are 3 or 5"
+var addVoters = core.Hintf("bring unreachable voters back, or add voters until there are 3 or 5")
 
 // Facts are what is known of a cluster now.
 type Facts struct {
@@ -52,9 +51,10 @@ func Check(f *Facts) (out []core.Risk) {
 		switch {
 		case len(found) > 0:
 		case status.Leader == "":
-			found = finding(core.SeverityWarning, "", "what its loss would cost is unknown: the state may be old")
+			found = finding(core.LossUnknown, core.SeverityWarning, core.Hint{},
+				"what its loss would cost is unknown: the state may be old")
 		default:
-			found = finding(core.SeverityNotice, "", "the other nodes can take over its work")
+			found = finding(core.LossNone, core.SeverityNotice, core.Hint{}, "the other nodes can take over its work")
 		}
 		for _, risk := range found {
 			risk.Node = node
@@ -62,7 +62,8 @@ func Check(f *Facts) (out []core.Risk) {
 		}
 	}
 	if status.Leader == "" {
-		out = append(out, finding(core.SeverityCritical, "bring voters back", "the cluster has no leader")...)
+		out = append(out, finding(core.ProblemNoLeader, core.SeverityCritical, core.Hintf("bring voters back"),
+			"the cluster has no leader")...)
 	}
 	for i := range status.Addresses {
 		out = append(out, ofAddress(&status.Addresses[i])...)
@@ -74,7 +75,8 @@ func Check(f *Facts) (out []core.Risk) {
 // only data without a backup is critical.
 func CheckStandalone(v *state.View, node string, now time.Time) []core.Risk {
 	f := &Facts{View: v, Now: now}
-	out := finding(core.SeverityNotice, "", "it is standalone: all services would be down until it is back or restored")
+	out := finding(core.LossStandalone, core.SeverityNotice, core.Hint{},
+		"it is standalone: all services would be down until it is back or restored")
 	for _, vol := range state.Volumes.All(v) {
 		if vol.Exists() {
 			out = append(out, f.ofSoleVolume(&vol))
@@ -90,17 +92,14 @@ func CheckStandalone(v *state.View, node string, now time.Time) []core.Risk {
 	return slices.Concat(out, targets.Risks(v), ofUnencrypted(v), f.ofBackups())
 }
 
-func finding(severity core.Severity, hint, format string, args ...any) []core.Risk {
-	return []core.Risk{{Severity: severity, Hint: hint, Message: fmt.Sprintf(format, args...)}}
-}
-
 func (l *loss) ofQuorum(m *core.MemberView) []core.Risk {
 	switch {
 	case !m.Reachable:
-		return finding(core.SeverityWarning, "bring it back, or: instar cluster remove "+m.Member.Name,
+		return finding(core.ProblemNodeDown, core.SeverityWarning,
+			core.Hintf("bring it back, or: %s", core.Command("cluster remove", m.Member.Name)),
 			"the node is unreachable already")
 	case l.endsQuorum:
-		return finding(core.SeverityCritical, addVoters,
+		return finding(core.LossQuorum, core.SeverityCritical, addVoters,
 			"the cluster would have no quorum: nothing would be deployed or replaced")
 	}
 	return nil
@@ -108,9 +107,11 @@ func (l *loss) ofQuorum(m *core.MemberView) []core.Risk {
 
 func ofTraffic(v *state.View, status *core.ClusterStatus, node string) (out []core.Risk) {
 	for _, route := range planning.SoleRoutes(v, node) {
-		out = append(out, finding(core.SeverityCritical,
-			"copy the block of its traffic target to another node with `instar cluster configure DIR`",
-			"no other node carries route %s", route)...)
+		hint := core.Hintf("copy the block of its traffic target to another node with `%s`",
+			core.Command("cluster configure", "DIR"))
+		found := finding(core.LossRoute, core.SeverityCritical, hint, "no other node carries route %s", route)
+		found[0].Subject = route
+		out = append(out, costing(pause(core.LosesNoData), found)...)
 	}
 	for i := range status.Addresses {
 		out = append(out, ofHolder(&status.Addresses[i], node)...)
@@ -121,11 +122,13 @@ func ofTraffic(v *state.View, status *core.ClusterStatus, node string) (out []co
 func (l *loss) ofServices() (out []core.Risk) {
 	v, node := l.View, l.node
 	found, shared := map[string][]core.Risk{}, state.SharedTargets(v)
+	unplaced := planning.Unplaced(v, node)
 	for _, inst := range state.Instances.By(v, state.ByNode, node) {
 		isShared := shared[rollout.Compute{Driver: inst.Driver, Target: inst.Target}]
 		svc, _ := state.Services.Get(v, inst.Service)
 		if isServing(&inst) && inst.Revision == svc.Active && !isShared && found[inst.Service] == nil {
-			found[inst.Service] = l.ofInstance(&inst)
+			_, lacksRoom := unplaced[inst.Service]
+			found[inst.Service] = l.ofInstance(&inst, lacksRoom)
 		}
 	}
 	// The data decides how a service with volumes comes back, so this finding replaces that of its instance.
@@ -134,9 +137,9 @@ func (l *loss) ofServices() (out []core.Risk) {
 			found[name] = data
 		}
 	}
-	for name, why := range planning.Unplaced(v, node) {
-		found[name] = append(found[name], finding(core.SeverityCritical,
-			"add a node, or change the service's resources or constraints",
+	for name, why := range unplaced {
+		found[name] = append(found[name], finding(core.LossNoRoom, core.SeverityCritical,
+			core.Hintf("add a node, or change the service's resources or constraints"),
 			"an instance of service %s would not be replaced: %s", name, why)...)
 	}
 	maps.DeleteFunc(found, func(name string, _ []core.Risk) bool { return state.EnsembleOf(v, name) != nil })
@@ -153,12 +156,14 @@ func isServing(inst *core.Instance) bool {
 	return inst.Run == "" && inst.Desired == core.DesiredRun && !inst.Waits
 }
 
-func (l *loss) ofInstance(inst *core.Instance) []core.Risk {
+func (l *loss) ofInstance(inst *core.Instance, lacksRoom bool) []core.Risk {
 	if state.RunsAlone(l.View, inst) {
-		return finding(core.SeverityWarning, "when you are sure that the node is off: instar cluster remove "+inst.Node,
-			"service %s must run once, and would wait for a person", inst.Service)
+		return costing(pause(core.LosesNoData),
+			finding(core.LossRunsOnce, core.SeverityWarning,
+				core.Hintf("when you are sure that the node is off: %s", core.Command("cluster remove", inst.Node)),
+				"service %s must run once, and would wait for a person", inst.Service))
 	}
-	hint := "run instances on two nodes"
+	hint := core.Hintf("run instances on two nodes")
 	for _, other := range state.Instances.By(l.View, state.ByService, inst.Service) {
 		if !isServing(&other) || other.Revision != inst.Revision || !l.survives(other.Node) {
 			continue
@@ -166,10 +171,16 @@ func (l *loss) ofInstance(inst *core.Instance) []core.Risk {
 		if status, _ := state.InstanceStatuses.Get(l.View, other.ID); status.Healthy {
 			return nil
 		}
-		hint = "its instances on other nodes are not healthy: instar service show " + inst.Service
+		hint = core.Hintf("its instances on other nodes are not healthy: %s", core.Command("service show", inst.Service))
 	}
-	return finding(core.SeverityWarning, hint,
-		"service %s would be down until it has started on another node", inst.Service)
+
+	// Without a quorum or without room, nothing starts on another node. Another finding says which it is.
+	if l.endsQuorum || lacksRoom {
+		return costing(pause(core.LosesNoData), finding(core.LossOutage, core.SeverityWarning, hint,
+			"service %s would be down, and could not start on another node", inst.Service))
+	}
+	return costing(pause(core.LosesNoData), finding(core.LossRestart, core.SeverityWarning, hint,
+		"service %s would be down until it has started on another node", inst.Service))
 }
 
 func (l *loss) ofVolumes(svc *core.Service) []core.Risk {
@@ -178,25 +189,26 @@ func (l *loss) ofVolumes(svc *core.Service) []core.Risk {
 		return l.ofCopies(svc.Name, &g)
 	case has && l.hasLastCopy(&g):
 		vol, _ := state.Volumes.Get(l.View, g.Volumes[0].ID())
-		return finding(core.SeverityCritical,
-			"bring node "+g.Node+" back, or start the service from this copy: instar volume failover "+g.Service,
+		return costing(pause(core.LosesUnsavedData), finding(core.LossLastCopy, core.SeverityCritical,
+			core.Hintf("bring node %s back, or start the service from this copy: %s", g.Node,
+				core.Command("volume failover", g.Service)),
 			"service %s would have no data unless node %s returns: this is the last copy of volume %s, and %s",
-			svc.Name, g.Node, vol.ID(), l.describeBackup(&vol))
+			svc.Name, g.Node, vol.ID(), l.describeBackup(&vol)))
 	case has && l.endsQuorum && g.IsAuto() && l.survives(g.Node):
-		return finding(core.SeverityCritical, addVoters,
-			`service %s would be stopped on %s: failover = "auto" needs a quorum`, svc.Name, g.Node)
+		return costing(pause(core.LosesNoData), finding(core.LossOutage, core.SeverityCritical, addVoters,
+			`service %s would be stopped on %s: failover = "auto" needs a quorum`, svc.Name, g.Node))
 	}
 	spec := state.ServingSpec(l.View, svc.Name)
 	for i := range spec.Volumes {
 		vol, there := state.Volumes.Get(l.View, spec.Volumes[i].ID(svc.Name))
 		if there && vol.Exists() && vol.Node == l.node && spec.Volumes[i].StaysOnNode() {
-			hint := "set copies = 2 in the volume"
+			hint := core.Hintf("set copies = 2 in the volume")
 			if vol.Source != "" {
-				hint = "only a volume without a source can have copies"
+				hint = core.Hintf("only a volume without a source can have copies")
 			}
-			return finding(core.SeverityCritical, hint,
+			return costing(pause(core.LosesUnsavedData), finding(core.LossVolume, core.SeverityCritical, hint,
 				"service %s would be down until the node returns: volume %s has no copy, and %s",
-				svc.Name, vol.ID(), l.describeBackup(&vol))
+				svc.Name, vol.ID(), l.describeBackup(&vol)))
 		}
 	}
 	return nil
@@ -228,8 +240,10 @@ func (l *loss) ofCopies(service string, g *state.Replicated) []core.Risk {
 		return isWhole && l.survives(c.Node) && planning.SuitsCopy(l.View, g, c.Node)
 	})
 	if l.hasHappened && canStart && l.Status.Leader != "" {
-		return finding(core.SeverityCritical, "if you have made sure that it is off: instar volume failover "+g.Service,
-			"service %s can start from a copy of its volumes", service)
+		return costing(pause(core.LosesUnknownData),
+			finding(core.LossManualFailover, core.SeverityCritical,
+				core.Hintf("if you have made sure that it is off: %s", core.Command("volume failover", g.Service)),
+				"service %s can start from a copy of its volumes", service))
 	}
 
 	var ages []time.Duration
@@ -244,17 +258,27 @@ func (l *loss) ofCopies(service string, g *state.Replicated) []core.Risk {
 	})
 	switch {
 	case len(ages) == 0 && unknown >= 0:
-		return finding(core.SeverityCritical, "`instar volume show "+g.Volumes[0].ID()+"` says why",
-			"service %s has no current copy that answers: the age of the one on %s is unknown", service, l.Copies[unknown].Node)
+		return costing(pause(core.LosesUnknownData),
+			finding(core.LossStaleCopy, core.SeverityCritical,
+				core.Hintf("`%s` says why", core.Command("volume show", g.Volumes[0].ID())),
+				"service %s has no current copy that answers: the age of the one on %s is unknown", service,
+				l.Copies[unknown].Node))
 	case len(ages) == 0:
-		return finding(core.SeverityCritical, "`instar volume show "+g.Volumes[0].ID()+"` says why",
-			"service %s has no current copy of its volumes on a node that can run it", service)
+		return costing(pause(core.LosesUnknownData),
+			finding(core.LossStaleCopy, core.SeverityCritical,
+				core.Hintf("`%s` says why", core.Command("volume show", g.Volumes[0].ID())),
+				"service %s has no current copy of its volumes on a node that can run it", service))
 	case l.endsQuorum:
-		return finding(core.SeverityCritical, addVoters, "service %s would be down: a failover needs a quorum", service)
+		return costing(failover(ages),
+			finding(core.LossOutage, core.SeverityCritical, addVoters, "service %s would be down: a failover needs a quorum",
+				service))
 	case g.IsAuto() && g.Unguarded(l.View) == "":
-		return finding(core.SeverityNotice, fmt.Sprintf("max_loss limits this to %s", g.MaxLoss),
-			"service %s would fail over, and lose up to %s of data", service, slices.Min(ages))
+		return costing(failover(ages),
+			finding(core.LossFailover, core.SeverityNotice, core.Hintf("max_loss limits this to %s", g.MaxLoss),
+				"service %s would fail over, and lose up to %s of data", service, slices.Min(ages)))
 	}
-	return finding(core.SeverityWarning, "after the loss: instar volume failover "+g.Service,
-		"service %s would wait for a person, and lose up to %s of data", service, slices.Min(ages))
+	return costing(failover(ages),
+		finding(core.LossManualFailover, core.SeverityWarning,
+			core.Hintf("after the loss: %s", core.Command("volume failover", g.Service)),
+			"service %s would wait for a person, and lose up to %s of data", service, slices.Min(ages)))
 }

@@ -89,6 +89,7 @@ func TestCheck(t *testing.T) {
 		"n1 warning service sick would be down": survivor("sick", 2, false, true),
 		"n1 warning service warm would be down": survivor("warm", 1, true, true),
 		"n1 warning service cut would be down":  survivor("cut", 2, true, false),
+		"not: until it has started":             survivor("web", 2, false, true),
 		"not: would be down":                    survivor("web", 2, true, true),
 
 		"n1 critical service db would have no data unless node n2 returns": copyOnN1(false),
@@ -146,6 +147,9 @@ func TestCheck(t *testing.T) {
 			var got strings.Builder
 			for _, r := range losses.Check(&losses.Facts{View: s.View(), Status: &status, Now: now}) {
 				fmt.Fprintln(&got, r.Node, r.Severity, r.Message)
+				if hasCommand := strings.Contains(r.Hint, "instar "); r.Code == "" || hasCommand != (r.Remedies != nil) {
+					t.Errorf("the finding lacks its code or its commands: %+v", r)
+				}
 			}
 			text, isAbsent := strings.CutPrefix(want, "not: ")
 			if err != nil || strings.Contains(got.String(), text) == isAbsent {

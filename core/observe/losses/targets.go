@@ -9,7 +9,8 @@ import (
 func (l *loss) ofTargets() (out []core.Risk) {
 	for _, v := range targets.Shared(l.View) {
 		if v.Node == l.node && len(v.Services) > 0 && !l.hasOtherManager(&v) {
-			out = append(out, finding(core.SeverityWarning, "copy its block to another node with `instar cluster configure DIR`",
+			out = append(out, finding(core.LossTarget, core.SeverityWarning,
+				core.Hintf("copy its block to another node with `%s`", core.Command("cluster configure", "DIR")),
 				"no other node can manage target %s: nothing would be deployed or replaced there", v.ID)...)
 		}
 	}

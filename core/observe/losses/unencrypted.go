@@ -89,9 +89,12 @@ func (w *way) leavesMachine() bool { return w.isElsewhere || w.fromNode || w.fro
 // finding is a warning if a setting would turn the encryption on, and otherwise a notice.
 func (w *way) finding() core.Risk {
 	inst := &w.instance
-	r := core.Risk{Service: inst.Service, Severity: core.SeverityNotice, Hint: ownEncryption}
+	r := core.Risk{
+		Code: core.FindingUnencrypted, Service: inst.Service, Severity: core.SeverityNotice,
+		Hint: ownEncryption,
+	}
 	why := "an instance is at " + w.host + ", which no relay serves"
-	restart := "instar service restart " + inst.Service
+	restart := core.Command("service restart", inst.Service)
 
 	switch {
 	case w.isDirect:
@@ -100,13 +103,15 @@ func (w *way) finding() core.Risk {
 	case w.isOpened:
 		why = fmt.Sprintf("compute %q %q on %s has an address", inst.Driver, inst.Target, inst.Node)
 		r.Severity = core.SeverityWarning
-		r.Hint = "remove address from that block with `instar cluster configure DIR`, then: " + restart
+		r.SetHint(core.Hintf("remove address from that block with `%s`, then: %s", core.Command("cluster configure", "DIR"),
+			restart))
 		if w.carriesCalls {
-			r.Hint = "unless its instances call other services, for which they need it, " + r.Hint
+			r.SetHint(core.Hintf("unless its instances call other services, for which they need it, %s", r.Hint))
 		}
 	default:
 		why = "an instance still has the former address of its target"
-		r.Severity, r.Hint = core.SeverityWarning, restart
+		r.Severity = core.SeverityWarning
+		r.SetHint(core.Hintf("%s", restart))
 	}
 
 	r.Message = fmt.Sprintf("instar does not encrypt the requests to service %s between machines: %s", inst.Service, why)

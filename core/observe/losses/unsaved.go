@@ -13,10 +13,14 @@ func (f *Facts) ofUnsaved() (out []core.Risk) {
 			continue
 		}
 
-		risk := core.Risk{Severity: core.SeverityNotice, Service: u.Service, Message: u.Service + ": " + u.Sentence()}
+		risk := core.Risk{
+			Code: core.FindingUnsaved, Severity: core.SeverityNotice, Service: u.Service,
+			Message: u.Service + ": " + u.Sentence(),
+		}
 		if u.IsData {
 			risk.Severity = core.SeverityWarning
-			risk.Hint = "move the data into a volume, or declare its directory as the source of one; then: instar backup create"
+			risk.SetHint(core.Hintf("move the data into a volume, or declare its directory as the source of one; then: %s",
+				core.Command("backup create")))
 		}
 		out = append(out, risk)
 	}

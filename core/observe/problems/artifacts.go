@@ -22,7 +22,7 @@ func artifactRisks(v *state.View, reports []hosts.Report) (out []core.Risk) {
 			continue
 		}
 		out = append(out, serviceRisk(name, core.ProblemArtifactCopies, core.SeverityWarning,
-			"make its source available to these nodes, or apply the service with -upload",
+			core.Hintf("make its source available to these nodes, or apply the service with -upload"),
 			"the artifact of %s has no copy on %s: %s", name, listSome(nodes), reason))
 	}
 	return out

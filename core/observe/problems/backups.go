@@ -26,13 +26,13 @@ func backupRisks(v *state.View, now time.Time) (out []core.Risk) {
 // unsavedRisk names the volumes that one failed disk would destroy.
 func unsavedRisk(v *state.View) []core.Risk {
 	var ids []string
-	hint := ""
+	var hint core.Hint
 	for id, vol := range state.Volumes.All(v) {
 		_, hasCopies := state.ReplicatedOf(v, vol.Service)
 		if !vol.Exists() || hasCopies || isGone(v, vol.Node) {
 			continue
 		}
-		if remedy := state.FirstBackupHint(v, &vol); remedy != "" {
+		if remedy := state.FirstBackupHint(v, &vol); !remedy.IsZero() {
 			ids, hint = append(ids, id), remedy
 		}
 	}

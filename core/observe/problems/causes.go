@@ -3,7 +3,6 @@ package problems
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -48,10 +47,12 @@ func (l List) addCauses(risks []core.Risk) {
 
 		r.CausedBy = root.Ref()
 		if root.Code == core.ProblemVolumeReverted { // nothing starts before the operator's choice
-			r.Hint, r.Next, r.NextAt = "", "", time.Time{}
+			r.SetHint(core.Hint{})
+			r.Next = ""
+			r.NextAt = time.Time{}
 		}
 		if r.Code == core.ProblemRequestsFail && root.Service != r.Service {
-			r.Hint = "" // neither its logs nor a rollback would help
+			r.SetHint(core.Hint{}) // neither its logs nor a rollback would help
 		}
 		if root.Code == core.ProblemNodeDown && c.isDown(r) && !slices.Contains(down[root], r.Service) {
 			down[root] = append(down[root], r.Service)
@@ -170,7 +171,7 @@ func (c causes) followsLossOf(r *core.Risk, node string) bool {
 	case core.ProblemWritesLost:
 		return r.Node == node
 	case core.ProblemRouteFails: // its relay does not answer
-		return r.Cause != nil && strings.Contains(r.Cause.Message, " of node "+node+" ")
+		return r.Cause != nil && r.Cause.Node == node
 	case core.ProblemCopyStale, core.ProblemCopyUnverified:
 		return r.Subject == node || c.needs(r.Service, node)
 	case core.ProblemCopyMissing:

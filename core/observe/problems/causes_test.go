@@ -55,7 +55,8 @@ func TestCauses(t *testing.T) {
 func TestRouteToADeadNodeIsBelowIt(t *testing.T) {
 	s, _ := newWorld().start(t)
 	fails := func(route, why string) core.Risk {
-		return core.Risk{Code: core.ProblemRouteFails, Service: "web", Subject: route, Cause: &core.Failure{Message: why}}
+		cause := &core.Failure{Message: why, Node: (&core.RouteStatus{Failure: why}).UnreachedNode()}
+		return core.Risk{Code: core.ProblemRouteFails, Service: "web", Subject: route, Cause: cause}
 	}
 	l := List{view: s.View(), shared: []core.Risk{{Code: core.ProblemNodeDown, Node: "n1"}}, others: []core.Risk{
 		fails("n1", "instance web-a of node n1 cannot be reached through its relay at 10.0.0.1:4749"),

@@ -13,7 +13,8 @@ import (
 func replicaRisks(v *state.View) (out []core.Risk) {
 	for _, g := range state.AllReplicated(v) {
 		move, _ := state.VolumeMoveOf(v, g.Service)
-		command := "instar volume failover " + g.Service
+		command := core.Command("volume failover", g.Service)
+		cancel := core.Command("volume failover", g.Service, "-cancel")
 		held := state.CheckNotReverted(v, g.Service)
 		fault := state.WhyUnavailable(v, g.Node, core.NodeUnreachable)
 		var disk *core.BadDisk
@@ -26,32 +27,34 @@ func replicaRisks(v *state.View) (out []core.Risk) {
 
 		switch {
 		case held != nil && move.State != core.VolumeFencing:
-			out = append(out, serviceRisk(g.Service, core.ProblemVolumeReverted, core.SeverityCritical, held.Hint,
+			out = append(out, serviceRisk(g.Service, core.ProblemVolumeReverted, core.SeverityCritical, held.Advice(),
 				"%s", held.Message))
 		case move.State == core.VolumeFencing && move.Awaits != "" && disk != nil:
 			out = append(out, serviceRisk(g.Service, core.ProblemFailover, core.SeverityCritical,
-				"repair the disk, or see what would be lost: "+command,
+				core.Hintf("repair the disk, or see what would be lost: %s", command),
 				"service %s does not fail over by itself: %s", g.Service, move.Awaits))
 		case move.State == core.VolumeFencing && move.Awaits != "" && !canFailOver(v, g.Service):
 			out = append(out, serviceRisk(g.Service, core.ProblemFailover, core.SeverityCritical,
-				"bring node "+g.Node+" or that of a copy back. To restore older data instead, first: "+command+" -cancel",
+				core.Hintf("bring node %s or that of a copy back. To restore older data instead, first: %s", g.Node, cancel),
 				"service %s does not fail over by itself: %s", g.Service, move.Awaits))
 		case move.State == core.VolumeFencing && move.Awaits != "":
 			out = append(out, serviceRisk(g.Service, core.ProblemFailover, core.SeverityCritical,
-				"bring node "+g.Node+" back, or see what would be lost: "+command,
+				core.Hintf("bring node %s back, or see what would be lost: %s", g.Node, command),
 				"service %s does not fail over by itself: %s", g.Service, move.Awaits))
 		case move.State == core.VolumeFencing && move.Failover.Away:
-			out = append(out, serviceRisk(g.Service, core.ProblemFailover, core.SeverityWarning, "start instard there",
+			out = append(out, serviceRisk(g.Service, core.ProblemFailover, core.SeverityWarning,
+				core.Hintf("start instard there"),
 				"service %s is killed %s after the stop of instard on node %s",
 				g.Service, core.Duration(core.FenceAfterAway), g.Node))
 		case move.State == core.VolumeFencing:
 			out = append(out, serviceRisk(g.Service, core.ProblemFailover, core.SeverityCritical,
-				"to prevent that: "+command+" -cancel",
+				core.Hintf("to prevent that: %s", cancel),
 				"service %s fails over as soon as no instance can write on node %s", g.Service, g.Node))
 		case canFailOver(v, g.Service), disk != nil && g.HasWholeCopy(v):
-			out = append(out, serviceRisk(g.Service, core.ProblemFailover, core.SeverityCritical,
-				"`"+command+"` says which writes that loses, "+savedBeside(v, g.Service)+"and asks",
-				"service %s can start from a copy of its volumes: %s", g.Service, fault))
+			r := serviceRisk(g.Service, core.ProblemFailover, core.SeverityCritical,
+				core.Hintf("`%s` says which writes that loses, %sand asks", command, savedBeside(v, g.Service)),
+				"service %s can start from a copy of its volumes", g.Service)
+			out = append(out, because(r, ": "+fault))
 		default:
 			out = slices.Concat(out, copyRisks(v, &g), comparisonRisks(v, &g), guardRisks(v, &g))
 		}
@@ -82,7 +85,7 @@ func savedBeside(v *state.View, service string) string {
 // copyRisks returns the copies that are not current, or missing.
 func copyRisks(v *state.View, g *state.Replicated) (out []core.Risk) {
 	var nodes []string
-	hint := "`instar volume show " + g.Volumes[0].ID() + "` says why"
+	hint := core.Hintf("`%s` says why", core.Command("volume show", g.Volumes[0].ID()))
 	for _, replica := range g.Replicas(v) {
 		nodes = append(nodes, replica.Node)
 		switch replica.State {
@@ -106,7 +109,7 @@ func copyRisks(v *state.View, g *state.Replicated) (out []core.Risk) {
 		why = err.Message
 	}
 	return append(out, serviceRisk(g.Service, core.ProblemCopyMissing, core.SeverityWarning,
-		"each copy needs a member of a cluster that has rsync and can run the service",
+		core.Hintf("each copy needs a member of a cluster that has rsync and can run the service"),
 		"service %s has %d of %d copies of its volumes on nodes that can run it: %s",
 		g.Service, 1+len(usable), g.Copies, why))
 }
@@ -119,13 +122,13 @@ func guardRisks(v *state.View, g *state.Replicated) (out []core.Risk) {
 	id := g.Unguarded(v)
 	if id != "" {
 		out = append(out, serviceRisk(g.Service, core.ProblemNoFailover, core.SeverityWarning,
-			"a guard needs a member of a cluster, and a control group of the instance that instard may write to",
+			core.Hintf("a guard needs a member of a cluster, and a control group of the instance that instard may write to"),
 			"service %s would not fail over by itself: instance %s has no guard", g.Service, id))
 	}
 	voters := state.CountVoters(v)
 	if voters > 0 && voters < core.MinFailoverVoters {
 		out = append(out, serviceRisk(g.Service, core.ProblemNoFailover, core.SeverityWarning,
-			`add voters, or set failover = "manual"`,
+			core.Hintf(`add voters, or set failover = "manual"`),
 			`service %s is killed if one voter stops: failover = "auto" needs %d, and the cluster has %d`,
 			g.Service, core.MinFailoverVoters, voters))
 	}

@@ -16,7 +16,7 @@ func badDiskRisks(v *state.View) (out []core.Risk) {
 
 		for _, disk := range node.BadDisks {
 			r := nodeRisk(name, core.ProblemDiskFails, criticalIf(len(disk.Volumes) > 0),
-				"read the kernel's log there (journalctl -k), and repair or replace the disk", "%s", disk.Text(name))
+				core.Hintf("read the kernel's log there (journalctl -k), and repair or replace the disk"), "%s", disk.Text(name))
 			r.Since = disk.Since
 			out = append(out, about(disk.Path, r))
 		}

@@ -3,7 +3,6 @@ package problems
 import (
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -16,7 +15,8 @@ func OfDrills(r state.Reader, now time.Time) (out []core.Risk) {
 	const layout = "2006-01-02 15:04:05 MST"
 	repository, _ := state.BackupRepository(r) // without one, nothing fails or is due
 	if f, fails := repository.Failing[core.BackupDrill]; fails {
-		out = append(out, risk(core.ProblemDrillFailed, core.SeverityWarning, "remove the cause, then: instar backup drill",
+		out = append(out, risk(core.ProblemDrillFailed, core.SeverityWarning,
+			core.Hintf("remove the cause, then: %s", core.Command("backup drill")),
 			"the backups are not tested since %s: %s", f.Since.Format(layout), f.Error))
 	}
 
@@ -27,15 +27,15 @@ func OfDrills(r state.Reader, now time.Time) (out []core.Risk) {
 				result += "; its last good drill was of backup " + last.Fallback()
 			}
 			out = append(out, serviceRisk(name, core.ProblemDrillFailed, core.SeverityCritical,
-				"remove the cause, then: instar backup create; instar backup drill "+name,
+				core.Hintf("remove the cause, then: %s; %s", core.Command("backup create"), core.Command("backup drill", name)),
 				"the drill of %s at %s has %s", name, last.At.Format(layout), result))
 		}
 	}
 
 	for _, s := range repository.Schedules {
 		if deadline := retention.DrillDeadline(&s); !deadline.IsZero() && now.After(deadline) {
-			command := strings.Join(append([]string{"instar backup drill"}, s.Drill.Services...), " ")
-			out = append(out, about(s.Name, risk(core.ProblemDrillOverdue, core.SeverityWarning, command,
+			command := core.Command("backup drill", s.Drill.Services...)
+			out = append(out, about(s.Name, risk(core.ProblemDrillOverdue, core.SeverityWarning, command.Hint(),
 				"the drill of schedule %s is overdue since %s", s.Name, deadline.UTC().Format(layout))))
 		}
 	}

@@ -3,7 +3,6 @@ package problems
 import (
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -34,7 +33,8 @@ func readinessRisks(v *state.View, e *core.EnsembleSpec, now time.Time) (out []c
 	ready := e.Size - len(lagging)
 	if state.LacksPrimary(v, e) {
 		out = append(out, serviceRisk(e.Name, core.ProblemEnsembleNoPrimary, core.SeverityCritical,
-			"its members elect one themselves; if that lasts: instar logs "+e.Name, "ensemble %s has no primary", e.Name))
+			core.Hintf("its members elect one themselves; if that lasts: %s", core.Command("logs", e.Name)),
+			"ensemble %s has no primary", e.Name))
 	}
 
 	for _, m := range lagging {
@@ -43,9 +43,9 @@ func readinessRisks(v *state.View, e *core.EnsembleSpec, now time.Time) (out []c
 			severity = core.SeverityNotice
 		}
 
-		hint := ""
+		var hint core.Hint
 		if m.Status.Healthy {
-			hint = "instar logs " + m.Service
+			hint = core.Command("logs", m.Service).Hint()
 		}
 		if membership := state.MembershipOf(v, m.Service); membership != nil {
 			m.NotReady = membership.Reason
@@ -81,7 +81,7 @@ func togetherRisks(v *state.View, e *core.EnsembleSpec) (out []core.Risk) {
 	for _, node := range slices.Sorted(maps.Keys(on)) {
 		if members := on[node]; node != "" && len(members) > 1 {
 			out = append(out, about(node, serviceRisk(e.Name, core.ProblemEnsembleTogether, severity,
-				"when there is a node without a member: instar volume move "+members[1]+" -to NODE",
+				core.Hintf("when there is a node without a member: %s", core.Command("volume move", members[1], "-to", "NODE")),
 				"ensemble %s has %s on one node, %s", e.Name, english.And(members), node)))
 		}
 	}
@@ -90,17 +90,18 @@ func togetherRisks(v *state.View, e *core.EnsembleSpec) (out []core.Risk) {
 
 // refillHint says how a member that has lost its node gets the data of the others. It is empty if none of them is
 // ready, because an empty member would not help then, and for other services.
-func refillHint(v *state.View, service string) string {
+func refillHint(v *state.View, service string) core.Hint {
 	isReady := func(m state.EnsembleMember) bool { return m.Ready }
 	if !slices.ContainsFunc(state.EnsembleMembers(v, state.EnsembleOf(v, service)), isReady) {
-		return ""
+		return core.Hint{}
 	}
 
-	var commands []string
+	var commands []core.Hint
 	for _, vol := range state.DesiredVolumes(v, service) {
-		commands = append(commands, "`instar volume remove "+vol.ID()+"`")
+		commands = append(commands, core.Hintf("`%s`", core.Command("volume remove", vol.ID())))
 	}
-	return "start it empty on a node without a member, where the others fill it: " + strings.Join(commands, ", ")
+	return core.Hintf("start it empty on a node without a member, where the others fill it: %s",
+		core.JoinHints(commands, ", "))
 }
 
 // isCovered reports whether a caller does without a member that is down: it is a member, too, or the ensemble is up.

@@ -49,7 +49,8 @@ func tokenRisks(v *state.View, reports []hosts.Report, now time.Time) (out []cor
 		}
 		_, name, _ := strings.Cut(t.Principal, ":")
 		out = append(out, about(t.Principal, risk(core.ProblemTokenExpires, core.SeverityWarning,
-			"give its users a new one with the rights that `instar token list` shows, then: instar token revoke "+name,
+			core.Hintf("give its users a new one with the rights that `%s` shows, then: %s", core.Command("token list"),
+				core.Command("token revoke", name)),
 			"%s %s on %s, and was last used on %s",
 			t.Principal, verb, t.Expires.UTC().Format(expiryLayout), used.Format(time.DateOnly))))
 	}
@@ -69,7 +70,7 @@ func hasSuccessor(v *state.View, t *core.Token) bool {
 // endingRisks names the long-lived exceptions, decisions and copies of environments that end soon. They are notices,
 // because a person has chosen that end.
 func endingRisks(v *state.View, now time.Time) (out []core.Risk) {
-	add := func(service, subject string, since, until time.Time, what, hint string) {
+	add := func(service, subject string, since, until time.Time, what string, hint core.Hint) {
 		if isEnding(since, until, now) && now.Before(until) {
 			out = append(out, about(subject, serviceRisk(service, core.ProblemExpiresSoon, core.SeverityNotice, hint,
 				"%s on %s", what, until.UTC().Format(expiryLayout))))
@@ -80,16 +81,18 @@ func endingRisks(v *state.View, now time.Time) (out []core.Risk) {
 		if !isExceptedAt(v, e.Policy, e.Service, e.Until) {
 			add(e.Service, e.Policy, e.Since, e.Until,
 				fmt.Sprintf("the exception of service %s from policy %s ends", e.Service, e.Policy),
-				fmt.Sprintf("if it is still needed: instar policy except %s %s -for 720h -reason TEXT", e.Policy, e.Service))
+				core.Hintf("if it is still needed: %s",
+					core.Command("policy except", e.Policy, e.Service, "-for", "720h", "-reason", "TEXT")))
 		}
 	}
 	for id, t := range state.Triages.All(v) {
 		add(t.Service, id, t.Since, t.Until, "the decision about "+t.Vulnerability+" ends",
-			"patch it, or decide again; `instar vulnerabilities decisions` has the reason")
+			core.Hintf("patch it, or decide again; `%s` has the reason", core.Command("vulnerabilities decisions")))
 	}
 	for name, e := range state.Environments.All(v) {
 		add("", name, e.Created, e.Until, fmt.Sprintf("the copy %s of environment %s is removed", name, e.CopyOf),
-			fmt.Sprintf("to update and keep it: instar environment copy %s -as %s -update -ttl 30d", e.CopyOf, name))
+			core.Hintf("to update and keep it: %s",
+				core.Command("environment copy", e.CopyOf, "-as", name, "-update", "-ttl", "30d")))
 	}
 	return out
 }

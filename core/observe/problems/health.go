@@ -3,7 +3,6 @@ package problems
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"time"
 
@@ -16,9 +15,6 @@ import (
 
 // slowStart is how long a new instance may fail its checks before that is a problem.
 const slowStart = time.Minute
-
-// outOfMemoryRE matches how the agent and the bundled drivers describe a kill for memory.
-var outOfMemoryRE = regexp.MustCompile(`out of memory|used (more|too much) memory`)
 
 // health is the state of the instances that must serve a service.
 type health struct {
@@ -38,7 +34,7 @@ func (h *health) isShort() bool { return h.mustServe() && h.Healthy < h.svc.Coun
 func (h *health) isDown() bool { return h.mustServe() && h.Healthy == 0 }
 
 // risk returns a problem whose message begins with what is left of the service.
-func (h *health) risk(code core.ProblemCode, hint, why string) core.Risk {
+func (h *health) risk(code core.ProblemCode, hint core.Hint, why string) core.Risk {
 	effect := "is unstable"
 	if h.isDown() {
 		effect = "is down"
@@ -103,14 +99,16 @@ func (h *health) crashRisk(b *core.Backoff, now time.Time) core.Risk {
 		why = fmt.Sprintf("an instance of revision %d has failed", b.Revision)
 	}
 	r := h.risk(core.ProblemCrashLoop,
-		fmt.Sprintf("read `instar logs %s`; after a repair, `instar service restart %s` tries at once", name, name), why)
+		core.Hintf("read `%s`; after a repair, `%s` tries at once", core.Command("logs", name),
+			core.Command("service restart", name)), why)
 	r.Since, r.Cause = b.Since, b.Last
 	if r.Cause == nil && b.Reason != "" {
 		r.Cause = &core.Failure{Message: b.Reason} // an older leader has written it
 	}
-	if outOfMemoryRE.MatchString(core.WithoutExcerpts(b.Reason)) {
+	if r.Cause.IsOutOfMemory() {
 		r.Code = core.ProblemOutOfMemory
-		r.Hint = fmt.Sprintf("raise memory in its resources block, and apply it; see `instar top -service %s`", name)
+		r.SetHint(core.Hintf("raise memory in its resources block, and apply it; see `%s`",
+			core.Command("top", "-service", name)))
 	}
 	switch {
 	case b.Until.After(now):
@@ -129,7 +127,8 @@ func (h *health) unhealthyRisk(v *state.View, inst *state.UnwellInstance) (r cor
 	switch {
 	case !inst.Status.Runs && reported.Unhealthy != inst.Status.Unhealthy:
 		r = h.risk(core.ProblemInstanceUnreachable,
-			"start the node again; `instar node show "+inst.Node+"` shows its state", "node "+inst.Node+" does not answer")
+			core.Hintf("start the node again; `%s` shows its state", core.Command("node show", inst.Node)),
+			"node "+inst.Node+" does not answer")
 		node, _ := state.NodeStatuses.Get(v, inst.Node)
 		r.Since = node.Since
 		if spec := activeSpec(v, h.svc); !spec.Single && len(spec.Volumes) == 0 {
@@ -141,15 +140,17 @@ func (h *health) unhealthyRisk(v *state.View, inst *state.UnwellInstance) (r cor
 		r = h.risk(core.ProblemInstanceUnreachable, relayHint(v, inst.Node),
 			"requests do not reach node "+inst.Node)
 	case reported.Phase == core.InstanceCreating:
-		r = h.risk(core.ProblemUnhealthy, "if this lasts, correct the cause on "+inst.Node, "an instance has not started")
+		r = h.risk(core.ProblemUnhealthy, core.Hintf("if this lasts, correct the cause on %s", inst.Node),
+			"an instance has not started")
 		r.Since, r.Next = reported.Updated, "keeps trying"
 	default:
-		r = h.risk(core.ProblemUnhealthy, "read `instar logs "+h.svc.Name+"`, and check what the program depends on",
+		r = h.risk(core.ProblemUnhealthy,
+			core.Hintf("read `%s`, and check what the program depends on", core.Command("logs", h.svc.Name)),
 			"its health check fails")
 		r.Since, r.Next = reported.Updated, "replaces the instance, unless it recovers first"
 		if activeSpec(v, h.svc).KeepsUnhealthy() {
 			r.Next = "lets the instance run, and goes on checking it"
-			r.Hint += "; to replace it: instar instance replace " + inst.ID
+			r.SetHint(core.Hintf("%s; to replace it: %s", r.Advice(), core.Command("instance replace", inst.ID)))
 		}
 	}
 	r.Cause = &core.Failure{
@@ -160,7 +161,7 @@ func (h *health) unhealthyRisk(v *state.View, inst *state.UnwellInstance) (r cor
 
 func (h *health) driftRisks(now time.Time) (out []core.Risk) {
 	for i := range h.Drifts {
-		out = append(out, serviceRisk(h.svc.Name, core.ProblemDrift, core.SeverityNotice, "instar drift",
+		out = append(out, serviceRisk(h.svc.Name, core.ProblemDrift, core.SeverityNotice, core.Command("drift").Hint(),
 			"%s: %s", h.svc.Name, h.Drifts[i].Sentence(now)))
 	}
 	return out
@@ -177,7 +178,7 @@ func calleeRisks(v *state.View, down map[string]bool) (out []core.Risk) {
 		}
 		if len(callees) > 0 && svc.Count > 0 && !svc.Deleting {
 			out = append(out, serviceRisk(name, core.ProblemCalleeDown, core.SeverityWarning,
-				"repair that first: instar status "+callees[0],
+				core.Hintf("repair that first: %s", core.Command("status", callees[0])),
 				"service %s calls %s, which %s down", name, english.And(callees), english.Plural(len(callees), "is", "are")))
 		}
 	}
@@ -198,7 +199,7 @@ func unexplainedRisks(v *state.View, known []core.Risk, now time.Time) (out []co
 		if explained[name] || !healthOf(v, &svc).isDown() {
 			continue
 		}
-		r := serviceRisk(name, core.ProblemNotServing, core.SeverityWarning, "instar wait "+name,
+		r := serviceRisk(name, core.ProblemNotServing, core.SeverityWarning, core.Command("wait", name).Hint(),
 			"service %s has no healthy instance at the moment", name)
 		if waiting := planning.Waiting(v, name, now); waiting != "" {
 			r.Next = "waits: " + waiting

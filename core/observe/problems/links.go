@@ -23,11 +23,11 @@ func linkRisks(v *state.View) (out []core.Risk) {
 	byNames := func(a, b [2]string) int { return slices.Compare(a[:], b[:]) }
 	for _, ends := range slices.SortedFunc(maps.Keys(detours), byNames) {
 		r := nodeRisk(ends[0], core.ProblemLink, core.SeverityWarning,
-			"check the network between these machines", "the link between %s and %s is broken", ends[0], ends[1])
+			core.Hintf("check the network between these machines"), "the link between %s and %s is broken", ends[0], ends[1])
 		r.Next = "passes its own connections through " + detours[ends].Carrier + ", but no requests of customers"
 		if detours[ends].Carrier == "" {
 			r = nodeRisk(ends[0], core.ProblemLink, core.SeverityWarning,
-				"compare the MTU of their interfaces with that of the network between them",
+				core.Hintf("compare the MTU of their interfaces with that of the network between them"),
 				"the link between %s and %s drops large packets", ends[0], ends[1])
 			r.Next = "sends small packets on its own connections, but not for requests of customers"
 		}
@@ -54,13 +54,13 @@ func relayRisks(v *state.View) (out []core.Risk) {
 }
 
 // relayHint says what to do if requests do not reach the instances of a node.
-func relayHint(v *state.View, node string) string {
+func relayHint(v *state.View, node string) core.Hint {
 	for _, r := range relayRisks(v) {
 		if r.Node == node {
-			return r.Hint
+			return r.Advice()
 		}
 	}
-	return "check the network of " + node
+	return core.Hintf("check the network of %s", node)
 }
 
 // relayRisk blames a firewall only if no caller has seen anything that speaks against one.
@@ -78,17 +78,18 @@ func relayRisk(name string, callers []core.Node) core.Risk {
 	}
 
 	r := nodeRisk(name, core.ProblemFirewall, core.SeverityWarning,
-		"`instard check` on "+name+" prints the rule that its firewall lacks",
+		core.Hintf("`instard check` on %s prints the rule that its firewall lacks", name),
 		"requests from %s do not reach the instances on %s", listSome(names), name)
 	r.Cause = &core.Failure{Message: reason}
 	switch {
 	case plan.IsCertificateRefused(reason):
 		r.Code = core.ProblemNodeCertificate
 		r.Subject = inTraffic
-		r.Hint = "check the clocks of these machines; `instar cluster status` names a member whose certificate is not valid"
+		r.SetHint(core.Hintf("check the clocks of these machines; `%s` names a member whose certificate is not valid",
+			core.Command("cluster status")))
 	case !isBlocked:
 		r.Code = core.ProblemLink
-		r.Hint = "check the network between these machines, and the load of " + name
+		r.SetHint(core.Hintf("check the network between these machines, and the load of %s", name))
 	}
 	return r
 }

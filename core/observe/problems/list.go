@@ -40,7 +40,7 @@ func (l List) putApprovalFirst(risks []core.Risk) {
 	}
 	for i := range risks {
 		if r := &risks[i]; r.Hint != "" && slices.Contains(outageCodes, r.Code) {
-			r.Hint = "first `instar recovery approve`; then " + r.Hint
+			r.SetHint(core.Hintf("first `%s`; then %s", core.Command("recovery approve"), r.Advice()))
 		}
 	}
 }

@@ -13,8 +13,8 @@ func (f *Finder) logClockRisk() []core.Risk {
 	}
 
 	return []core.Risk{about("audit log", risk(core.ProblemClock, core.SeverityWarning,
-		"if the clock is behind, set it and restart instard. Otherwise this ends at that date: reports of these days "+
-			"reach until then. Look for wrong dates of expiry in instar token list",
+		core.Hintf("if the clock is behind, set it and restart instard. Otherwise this ends at that date: "+
+			"reports of these days reach until then. Look for wrong dates of expiry in %s", core.Command("token list")),
 		"the audit log has reached %s, which is in the future: a clock was ahead, or is behind now",
 		f.LogTime().Format(time.DateTime+" MST")))}
 }

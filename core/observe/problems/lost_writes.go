@@ -1,8 +1,6 @@
 package problems
 
 import (
-	"fmt"
-
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
 )
@@ -11,7 +9,7 @@ import (
 // operator's own failover is a notice while its node is down.
 func lostWriteRisks(v *state.View) (out []core.Risk) {
 	named := map[string]bool{}
-	add := func(service string, loss *core.VolumeLoss, severity core.Severity, hint string) {
+	add := func(service string, loss *core.VolumeLoss, severity core.Severity, hint core.Hint) {
 		r := serviceRisk(service, core.ProblemWritesLost, severity, hint,
 			"service %s has failed over from %s to %s, and lost %s", service, loss.From, loss.To, loss.Text())
 		r.Node, r.Subject, r.Since = loss.From, loss.Move, loss.Ended
@@ -26,7 +24,8 @@ func lostWriteRisks(v *state.View) (out []core.Risk) {
 		}
 		for _, loss := range vol.Losses() {
 			add(vol.Service, &loss, core.SeverityWarning,
-				whereWritesAre(v, &loss)+". To go on without them: `instar volume accept-loss "+vol.Service+"`")
+				core.Hintf("%s. To go on without them: `%s`",
+					whereWritesAre(v, &loss), core.Command("volume accept-loss", vol.Service)))
 		}
 	}
 
@@ -34,7 +33,8 @@ func lostWriteRisks(v *state.View) (out []core.Risk) {
 		isAccepted := m.State == core.VolumeMoved && m.Failover != nil && m.Failover.Confirmed
 		if isAccepted && !isAnswering(v, m.From) && isAbandonedBy(v, &m) {
 			loss := core.VolumeLoss{Move: m.Name, From: m.From, To: m.To, Ended: m.Ended, Failover: *m.Failover}
-			add(m.Service, &loss, core.SeverityNotice, "an operator has accepted that; they are on the disk of "+m.From)
+			add(m.Service, &loss, core.SeverityNotice,
+				core.Hintf("an operator has accepted that; they are on the disk of %s", m.From))
 		}
 	}
 	return out
@@ -50,22 +50,22 @@ func isAbandonedBy(v *state.View, m *core.VolumeMove) bool {
 	return false
 }
 
-func whereWritesAre(v *state.View, loss *core.VolumeLoss) string {
+func whereWritesAre(v *state.View, loss *core.VolumeLoss) core.Hint {
 	s, exists := state.VolumeSnapshots.Get(v, loss.Snapshot)
 	s = state.WithLoss(v, s)
 	switch {
 	case loss.Snapshot == "" || isGone(v, loss.From):
-		return "they are only on the disk of " + loss.From + ", which was removed from the cluster"
+		return core.Hintf("they are only on the disk of %s, which was removed from the cluster", loss.From)
 	case !exists || s.State == core.VolumeRemoving:
-		return "they were in snapshot " + loss.Snapshot + ", which was removed"
+		return core.Hintf("they were in snapshot %s, which was removed", loss.Snapshot)
 	case s.State == core.VolumeAbandoned && isAnswering(v, s.Node):
-		return fmt.Sprintf("they are on the disk of %s, which keeps them as snapshot %s when it can write there",
+		return core.Hintf("they are on the disk of %s, which keeps them as snapshot %s when it can write there",
 			s.Node, s.Name)
 	case s.State == core.VolumeAbandoned:
-		return fmt.Sprintf("they are on the disk of %s, which keeps them as snapshot %s when it returns", s.Node, s.Name)
+		return core.Hintf("they are on the disk of %s, which keeps them as snapshot %s when it returns", s.Node, s.Name)
 	case s.State == core.VolumeSaved:
-		return fmt.Sprintf("they are in snapshot %s on %s; `instar volume restore %s %[1]s` brings them back, and sets "+
-			"all later writes aside", s.Name, s.Node, s.Service)
+		return core.Hintf("they are in snapshot %s on %s; `%s` brings them back, and sets all later writes aside",
+			s.Name, s.Node, core.Command("volume restore", s.Service, s.Name))
 	}
-	return fmt.Sprintf("node %s does not have them: %s", s.Node, s.Failure)
+	return core.Hintf("node %s does not have them: %s", s.Node, s.Failure)
 }

@@ -28,7 +28,8 @@ func memberRisks(v *state.View, blocking, reported []core.Risk) []core.Risk {
 		case i < 0:
 			out = append(out, r)
 		case r.Code == core.ProblemNoLeader:
-			out[i].Cause, out[i].Hint = &core.Failure{Message: r.Message}, r.Hint
+			out[i].Cause = &core.Failure{Message: r.Message}
+			out[i].SetHint(r.Advice())
 		}
 	}
 	return out
@@ -56,13 +57,14 @@ func driverRisks(node *core.Node) (out []core.Risk) {
 			continue
 		}
 		r := nodeRisk(node.Name, core.ProblemDriver, core.SeverityWarning,
-			"`instard check` on "+node.Name+" tests what the driver needs",
+			core.Hintf("`instard check` on %s tests what the driver needs", node.Name),
 			"%s %s %q on %s: %s", t.Kind, t.Driver, t.Name, node.Name, t.Reason)
 		if !t.Healthy {
 			r.Next = "retries, and uses the target again when it works"
 		}
 		if mayForward := t.CarriesRoutes() && !t.Healthy && !t.GivenUp; mayForward && t.Scope != core.ScopeCluster {
-			r.Hint += ". Rollouts wait for it; if it forwards nothing: " + targets.GiveUpCommand(t.ID(), node.Name)
+			r.SetHint(core.Hintf("%s. Rollouts wait for it; if it forwards nothing: %s", r.Advice(),
+				targets.GiveUpCommand(t.ID(), node.Name)))
 		}
 		out = append(out, about(fmt.Sprintf("%s/%s/%s", t.Kind, t.Driver, t.Name), r))
 	}
@@ -74,11 +76,13 @@ func machineRisks(v *state.View, node string) []core.Risk {
 	r := core.Risk{Code: core.ProblemMachine, Severity: core.SeverityWarning, Node: node}
 	switch {
 	case m.Run != nil && m.Run.Failure != nil:
-		r.Message, r.Hint = "the update of machine "+node+" has failed", "instar patch show "+m.Run.Patch
+		r.Message = "the update of machine " + node + " has failed"
+		r.SetHint(core.Command("patch show", m.Run.Patch).Hint())
 		r.Since, r.Cause = m.Run.Ended, m.Run.Failure
 	case len(m.Restart) > 0:
 		r.Message = "machine " + node + " needs a restart: " + strings.Join(m.Restart, "; ")
-		r.Severity, r.Hint = core.SeverityNotice, "move its instances first: instar node drain "+node
+		r.Severity = core.SeverityNotice
+		r.SetHint(core.Hintf("move its instances first: %s", core.Command("node drain", node)))
 	default:
 		return nil
 	}
@@ -94,7 +98,7 @@ func usageRisks(reports []hosts.Report) (out []core.Risk) {
 		}
 		if u.MemoryAvailable*100 < u.Memory*minAvailablePercent {
 			out = append(out, nodeRisk(u.Node, core.ProblemMemoryLow, core.SeverityWarning,
-				"`instar top` shows what instances use; give them memory limits, or add a node",
+				core.Hintf("`%s` shows what instances use; give them memory limits, or add a node", core.Command("top")),
 				"node %s is short of memory: %d of %d MiB are available", u.Node, u.MemoryAvailable>>20, u.Memory>>20))
 		}
 	}
@@ -115,6 +119,7 @@ func diskRisks(node string, d *core.Disk) []core.Risk {
 		return nil
 	}
 	return []core.Risk{about(d.Path, nodeRisk(node, core.ProblemDiskFull, criticalIf(hasStopped),
-		"delete files, or enlarge it; `instar volume snapshot list` shows the snapshots that take space",
+		core.Hintf("delete files, or enlarge it; `%s` shows the snapshots that take space",
+			core.Command("volume snapshot list")),
 		"the disk of %s on %s %s", d.Path, node, what))}
 }

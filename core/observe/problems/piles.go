@@ -1,7 +1,7 @@
 package problems
 
 import (
-	"fmt"
+	"strconv"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
@@ -28,7 +28,8 @@ func checkpointPileRisks(v *state.View) []core.Risk {
 	}
 
 	return []core.Risk{about("checkpoints", risk(core.ProblemPilesUp, core.SeverityNotice,
-		"delete those that you no longer need, such as the oldest: instar checkpoint delete "+oldest.Name,
+		core.Hintf("delete those that you no longer need, such as the oldest: %s",
+			core.Command("checkpoint delete", oldest.Name)),
 		"the cluster has %d checkpoints", count))}
 }
 
@@ -44,8 +45,8 @@ func secretPileRisks(v *state.View) (out []core.Risk) {
 			continue
 		}
 
-		hint := fmt.Sprintf("remove those that no rollback needs, such as the oldest: instar secret remove %s -value %d",
-			name, oldest)
+		hint := core.Hintf("remove those that no rollback needs, such as the oldest: %s",
+			core.Command("secret remove", name, "-value", strconv.Itoa(oldest)))
 		out = append(out, about("secret/"+name, risk(core.ProblemPilesUp, core.SeverityNotice, hint,
 			"secret %s has %d values, with %d KiB", name, count, size>>10)))
 	}

@@ -91,13 +91,14 @@ func (f *Finder) blocking(v *state.View) []core.Risk {
 	var out []core.Risk
 	if since := f.AsOf(); !since.IsZero() {
 		out = append(out, risk(core.ProblemNoLeader, core.SeverityCritical,
-			"`instar cluster status` names the missing voters, and what to do",
+			core.Hintf("`%s` names the missing voters, and what to do", core.Command("cluster status")),
 			"no leader since %s: no changes and no replacements, and this status is from then",
 			since.Format("2006-01-02 15:04:05 MST")))
 	}
 	if state.IsFrozen(v) {
 		out = append(out, risk(core.ProblemRecovery, core.SeverityCritical,
-			"`instar recovery show` lists what was found; then: instar recovery approve; "+core.WrongRestoreHint,
+			core.Hintf("`%s` lists what was found; then: %s; %s", core.Command("recovery show"),
+				core.Command("recovery approve"), core.WrongRestoreHint),
 			"the cluster was restored: no changes and no replacements until the recovery is approved"))
 	}
 	return out
@@ -111,20 +112,22 @@ func (f *Finder) clockRisk() []core.Risk {
 	}
 	return []core.Risk{
 		about(f.Node, risk(core.ProblemClock, core.SeverityWarning,
-			"if the clock is right now, restart instard there; instances keep running",
+			core.Hintf("if the clock is right now, restart instard there; instances keep running"),
 			"the clock of %s was set while instard ran: schedules and deadlines are %s the clock",
 			f.Node, clock.DescribeOffset(offset))),
 	}
 }
 
 // risk returns a problem of the cluster, or of several services.
-func risk(code core.ProblemCode, severity core.Severity, hint, format string, args ...any) core.Risk {
-	return core.Risk{Code: code, Severity: severity, Message: fmt.Sprintf(format, args...), Hint: hint}
+func risk(code core.ProblemCode, severity core.Severity, hint core.Hint, format string, args ...any) core.Risk {
+	r := core.Risk{Code: code, Severity: severity, Message: fmt.Sprintf(format, args...)}
+	r.SetHint(hint)
+	return r
 }
 
 // serviceRisk returns a problem of one service.
 func serviceRisk(
-	service string, code core.ProblemCode, severity core.Severity, hint, format string, args ...any,
+	service string, code core.ProblemCode, severity core.Severity, hint core.Hint, format string, args ...any,
 ) core.Risk {
 	r := risk(code, severity, hint, format, args...)
 	r.Service = service
@@ -132,7 +135,9 @@ func serviceRisk(
 }
 
 // nodeRisk returns a problem of one node.
-func nodeRisk(node string, code core.ProblemCode, severity core.Severity, hint, format string, args ...any) core.Risk {
+func nodeRisk(
+	node string, code core.ProblemCode, severity core.Severity, hint core.Hint, format string, args ...any,
+) core.Risk {
 	r := risk(code, severity, hint, format, args...)
 	r.Node = node
 	return r
@@ -141,6 +146,13 @@ func nodeRisk(node string, code core.ProblemCode, severity core.Severity, hint, 
 // about gives a problem its subject, which distinguishes it from others with the same code.
 func about(subject string, r core.Risk) core.Risk {
 	r.Subject = subject
+	return r
+}
+
+// because continues the message of a problem with what the problem of a node says, too.
+func because(r core.Risk, cause string) core.Risk {
+	r.Brief = r.Message
+	r.Message += cause
 	return r
 }
 

@@ -190,6 +190,8 @@ func TestOnlyLastingChangesAreRecorded(t *testing.T) {
 
 func TestDocsExplainEachCode(t *testing.T) {
 	source, _ := os.ReadFile("../../problem.go")
+	findings, _ := os.ReadFile("../../loss.go")
+	source = append(source, findings...)
 	docs, _ := os.ReadFile("../../../docs/reference/problems.md")
 	codes := regexp.MustCompile(`ProblemCode = "(\w+)"`).FindAllStringSubmatch(string(source), -1)
 	if len(codes) == 0 {

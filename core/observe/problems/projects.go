@@ -15,7 +15,7 @@ func loopbackRisks(v *state.View, svc *core.Service) []core.Risk {
 	for _, status := range healthyInstances(v, svc) {
 		if status.ClosedPort != "" {
 			r := serviceRisk(svc.Name, core.ProblemRequestsFail, core.SeverityWarning,
-				"if it is not still starting, correct or remove the port",
+				core.Hintf("if it is not still starting, correct or remove the port"),
 				"service %s does not listen at port %s", svc.Name, status.ClosedPort)
 			r.Subject = "port " + status.ClosedPort
 			return []core.Risk{r}
@@ -25,7 +25,7 @@ func loopbackRisks(v *state.View, svc *core.Service) []core.Risk {
 		}
 
 		r := serviceRisk(svc.Name, core.ProblemRequestsFail, core.SeverityWarning,
-			"let the program listen on 0.0.0.0, or remove the port",
+			core.Hintf("let the program listen on 0.0.0.0, or remove the port"),
 			"service %s listens at port %s only on its own loopback interface, which no request reaches",
 			svc.Name, status.LoopbackPort)
 		r.Subject = "port " + status.LoopbackPort
@@ -57,7 +57,7 @@ func siblingRisks(v *state.View, svc *core.Service) []core.Risk {
 	}
 
 	return []core.Risk{serviceRisk(svc.Name, core.ProblemCalleeElsewhere, severity,
-		"declare the ports that it calls, or keep the project on one node with a constraint",
+		core.Hintf("declare the ports that it calls, or keep the project on one node with a constraint"),
 		"service %s cannot call %s from all its nodes: only declared ports can be called on other nodes",
 		svc.Name, english.And(slices.Sorted(maps.Keys(callees))))}
 }

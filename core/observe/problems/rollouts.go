@@ -18,25 +18,25 @@ func rolloutRisks(v *state.View, svc *core.Service, now time.Time) []core.Risk {
 		return nil
 	}
 	id, isCanary := r.ID(), r.Phase == core.RolloutCanary && r.Canary != nil
-	waits := func(verb, what string) []core.Risk {
-		p := serviceRisk(svc.Name, core.ProblemRolloutWaits, core.SeverityNotice, "instar rollout "+verb+" "+id,
+	waits := func(command core.Remedy, what string) []core.Risk {
+		p := serviceRisk(svc.Name, core.ProblemRolloutWaits, core.SeverityNotice, command.Hint(),
 			"rollout %s %s", id, what)
 		p.Subject, p.Since = id, r.PhaseAt
 		return []core.Risk{p}
 	}
 	switch {
 	case r.Phase == core.RolloutApproving, isCanary && r.Current().Approval != nil:
-		return waits("approve", "waits for an approval")
+		return waits(core.Command("rollout approve", id), "waits for an approval")
 	case isCanary && r.Canary.Paused != "":
-		return waits("resume", "is paused")
+		return waits(core.Command("rollout resume", id), "is paused")
 	case isCanary && r.Current().Manual:
-		return waits("promote", "waits for a promotion")
+		return waits(core.Command("rollout promote", id), "waits for a promotion")
 	case r.Phase != core.RolloutFailed && r.Phase != core.RolloutRolledBack,
 		svc.Active > 0 && (r.AbortAsked != "" || now.Sub(r.PhaseAt).Abs() > failedRolloutAge):
 		return nil
 	}
 	p := serviceRisk(svc.Name, core.ProblemRolloutFailed, core.SeverityNotice,
-		"correct the declaration, and apply it again; details: instar rollout show "+id,
+		core.Hintf("correct the declaration, and apply it again; details: %s", core.Command("rollout show", id)),
 		"rollout %s has failed, so service %s stays at revision %d", id, svc.Name, svc.Active)
 	if svc.Active == 0 {
 		p.Severity, p.Message = core.SeverityWarning, "service "+svc.Name+" has never served: rollout "+id+" has failed"
@@ -54,7 +54,7 @@ func evictionRisks(svc *core.Service, now time.Time) []core.Risk {
 	if svc.Evicted == nil || !now.Before(svc.Evicted.Until) {
 		return nil
 	}
-	return []core.Risk{serviceRisk(svc.Name, core.ProblemRollbackSlow, core.SeverityNotice, "",
+	return []core.Risk{serviceRisk(svc.Name, core.ProblemRollbackSlow, core.SeverityNotice, core.Hint{},
 		"a rollback of service %s takes longer: revision %d has given its room to instances that serve",
 		svc.Name, svc.Evicted.Revision)}
 }

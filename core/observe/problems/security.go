@@ -1,7 +1,6 @@
 package problems
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -19,7 +18,7 @@ func certificateRisks(v *state.View, now time.Time) []core.Risk {
 		if c.Failure == "" || len(state.CertificateRoutes(v, host)) == 0 {
 			continue
 		}
-		hint := "mend that, then: instar certificate renew " + host
+		hint := core.Hintf("mend that, then: %s", core.Command("certificate renew", host))
 		var r core.Risk
 		switch {
 		case c.Value == 0:
@@ -66,19 +65,20 @@ func policyRisks(v *state.View, now time.Time) []core.Risk {
 		f := by[name]
 		if len(f.services) == 1 {
 			out = append(out, about(name, serviceRisk(f.first.Service, core.ProblemPolicyViolated, core.SeverityWarning,
-				"instar policy show "+name,
+				core.Command("policy show", name).Hint(),
 				"service %s violates policy %s since %s: %s",
 				f.first.Service, name, f.first.Since.UTC().Format("2006-01-02 15:04 MST"), f.first.Message)))
 			continue
 		}
 		out = append(out, about(name, risk(core.ProblemPolicyViolated, core.SeverityWarning,
-			"instar policy violations -policy "+name,
+			core.Command("policy violations", "-policy", name).Hint(),
 			"%d services violate policy %s: %s", len(f.services), name, listSome(f.services))))
 	}
 	for _, r := range state.Refusals.All(v) {
 		if r.By == "autoscaler" && now.Sub(r.At).Abs() < refusalAge && !isExceptedAt(v, r.Policy, r.Service, now) {
 			out = append(out, about(r.Policy, serviceRisk(r.Service, core.ProblemPolicyBlocksScaling, core.SeverityWarning,
-				fmt.Sprintf("`instar policy except %s %s -for 24h -reason TEXT` lets it scale", r.Policy, r.Service),
+				core.Hintf("`%s` lets it scale",
+					core.Command("policy except", r.Policy, r.Service, "-for", "24h", "-reason", "TEXT")),
 				"policy %s prevents service %s from scaling: %s", r.Policy, r.Service, r.Message)))
 		}
 	}
@@ -110,7 +110,7 @@ func vulnerabilityRisks(v *state.View, now time.Time) []core.Risk {
 	}
 	return []core.Risk{
 		risk(core.ProblemVulnerabilities,
-			severity, "instar vulnerabilities", "vulnerabilities: %d exploited, %d overdue (%s), in %s",
+			severity, core.Command("vulnerabilities").Hint(), "vulnerabilities: %d exploited, %d overdue (%s), in %s",
 			all.Counts.Exploited, all.Counts.Overdue, listSome(which), listSome(urgent)),
 	}
 }
@@ -120,10 +120,11 @@ func outdatedSecretRisks(v *state.View) []core.Risk {
 	var out []core.Risk
 	for _, use := range secrets.OutdatedSecrets(v) {
 		severity := core.SeverityWarning
-		hint := fmt.Sprintf("apply the service, or set the same value again: instar secret set %s < FILE", use.Secret)
+		hint := core.Hintf("apply the service, or set the same value again: %s < FILE",
+			core.Command("secret set", use.Secret))
 		if use.Rollout != "" {
-			severity, hint = core.SeverityNotice, "a rollout of the newest value is in progress: instar rollout watch "+
-				use.Rollout
+			severity, hint = core.SeverityNotice,
+				core.Hintf("a rollout of the newest value is in progress: %s", core.Command("rollout watch", use.Rollout))
 		}
 		out = append(out, about(use.Secret, serviceRisk(use.Service, core.ProblemSecretOutdated, severity, hint,
 			"service %s serves value %d of secret %s, but the newest is value %d",
@@ -137,7 +138,7 @@ func feedRisks(v *state.View) (out []core.Risk) {
 	for name := range state.Streams.All(v) {
 		if status, _ := state.StreamStates.Get(v, name); status.Failing != nil {
 			r := risk(core.ProblemAuditStream, core.SeverityWarning,
-				"check its receiver; `instar audit stream list` shows the address and the cause",
+				core.Hintf("check its receiver; `%s` shows the address and the cause", core.Command("audit stream list")),
 				"the audit stream %s cannot deliver", name) // not all readers of the status may see the receiver's address
 			r.Subject, r.Since, r.Next = name, status.Failing.Since, "retries, and continues where it has stopped"
 			out = append(out, r)
@@ -145,8 +146,9 @@ func feedRisks(v *state.View) (out []core.Risk) {
 	}
 	for name, source := range state.Advisories.All(v) {
 		if source.Failure != "" {
-			out = append(out, about(name, risk(core.ProblemAdvisories, core.SeverityWarning, "instar advisories list",
-				"the advisories %s cannot be updated, so new vulnerabilities stay unknown: %s", name, source.Failure)))
+			out = append(out, about(name,
+				risk(core.ProblemAdvisories, core.SeverityWarning, core.Command("advisories list").Hint(),
+					"the advisories %s cannot be updated, so new vulnerabilities stay unknown: %s", name, source.Failure)))
 		}
 	}
 	return out

@@ -2,6 +2,7 @@ package problems
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -21,10 +22,11 @@ func serviceRisks(v *state.View) []core.Risk {
 			continue // replicaRisks has a better remedy than the removal of its node or its volume
 		}
 		if held, is := state.HeldBy(v, &svc); is && held.Instance != "" {
-			out = append(out, serviceRisk(name, core.ProblemWaitsForNode, core.SeverityCritical,
-				removalHint(v, name, held.Node.Node),
-				"service %s waits for node %s, which is %s: %s may still run there, and no other instance may run beside it",
-				name, held.Node.Node, held.Node.Text(), held.Instance))
+			r := serviceRisk(name, core.ProblemWaitsForNode, core.SeverityCritical, removalHint(v, name, held.Node.Node),
+				"service %s waits for node %s", name, held.Node.Node)
+			out = append(out, because(r, fmt.Sprintf(
+				", which is %s: %s may still run there, and no other instance may run beside it",
+				held.Node.Text(), held.Instance)))
 		} else if vol, is := state.LostVolume(v, &svc); is {
 			out = append(out, about(vol.ID(), serviceRisk(name, core.ProblemVolumeLost, core.SeverityCritical,
 				lostVolumeHint(v, &vol),
@@ -32,29 +34,29 @@ func serviceRisks(v *state.View) []core.Risk {
 				name, vol.ID(), vol.Node)))
 		} else if waits := planning.AwaitedAfterRestore(v, &svc); len(waits) > 0 && state.IsAbsent(v, name, nil) {
 			out = append(out, serviceRisk(name, core.ProblemServiceWaiting, core.SeverityWarning,
-				"it starts anyway after its progress_deadline",
+				core.Hintf("it starts anyway after its progress_deadline"),
 				"service %s waits for %s", name, strings.Join(waits, "; ")))
 		} else if svc.Unplaced != nil {
 			out = append(out, serviceRisk(name, core.ProblemNoRoom, criticalIf(healthOf(v, &svc).isDown()),
-				"start missing nodes or add some, scale services down, or lower the requirements of this one",
+				core.Hintf("start missing nodes or add some, scale services down, or lower the requirements of this one"),
 				"service %s has no room for %s", name, unplaced(svc.Unplaced)))
 		} else if svc.Unmet != nil {
 			out = append(out, unmetRisk(&svc))
 		}
 		if svc.Maintenance {
 			out = append(out, serviceRisk(name, core.ProblemMaintenance, core.SeverityWarning,
-				"instar service maintenance "+name+" off",
+				core.Command("service maintenance", name, "off").Hint(),
 				"service %s shows its maintenance page", name))
 		}
 		for _, m := range planning.MisplacedOf(v, &svc) {
 			out = append(out, serviceRisk(name, core.ProblemMisplaced, core.SeverityWarning,
-				"correct the node's labels, or move the instance: instar service rebalance "+name,
+				core.Hintf("correct the node's labels, or move the instance: %s", core.Command("service rebalance", name)),
 				"service %s: %s violates a constraint: %s", name, m.Instance, m.Reason))
 		}
 		revision, _ := state.Revisions.Get(v, core.RevisionID(name, svc.Revision))
 		for _, line := range core.LimitsNotKept(&revision.Spec, state.Nodes.All(v)) {
 			out = append(out, serviceRisk(name, core.ProblemLimitNotEnforced, core.SeverityWarning,
-				"", "service %s: %s", name, line))
+				core.Hint{}, "service %s: %s", name, line))
 		}
 	}
 	return out
@@ -62,7 +64,7 @@ func serviceRisks(v *state.View) []core.Risk {
 
 func unmetRisk(svc *core.Service) core.Risk {
 	r := serviceRisk(svc.Name, core.ProblemNoRoom, core.SeverityWarning,
-		"add a node, or scale other services down; details: instar scale explain "+svc.Name,
+		core.Hintf("add a node, or scale other services down; details: %s", core.Command("scale explain", svc.Name)),
 		"service %s needs %s for its load, but lacks %s",
 		svc.Name, english.Count(svc.Unmet.Instances, "more instance"), svc.Unmet.Reason)
 	r.Since = svc.Unmet.Since
@@ -70,39 +72,41 @@ func unmetRisk(svc *core.Service) core.Risk {
 }
 
 // lostVolumeHint recommends only data that exists, and an empty volume only if no copy has the last data.
-func lostVolumeHint(v *state.View, vol *core.Volume) string {
-	if refill := refillHint(v, vol.Service); refill != "" {
+func lostVolumeHint(v *state.View, vol *core.Volume) core.Hint {
+	if refill := refillHint(v, vol.Service); !refill.IsZero() {
 		return refill
 	}
 
-	empty := "begin with an empty volume: instar volume remove " + vol.ID()
+	empty := core.Hintf("begin with an empty volume: %s", core.Command("volume remove", vol.ID()))
 	if vol.Source != "" && !state.LastBackup(v, vol).IsZero() {
-		return "bring back " + vol.Source + ": instar backup restore " + vol.Service + " -volume " + vol.Name
+		return core.Hintf("bring back %s: %s", vol.Source, core.Command("backup restore", vol.Service, "-volume", vol.Name))
 	}
 
 	data := planning.DataOf(v, vol.Service, nil, time.Time{}).Of(vol.Name)
-	switch advice := data.Advice(); {
+	switch advice := data.Hint(); {
 	case slices.ContainsFunc(data.Places, func(p core.DataPlace) bool { return p.Kind == core.DataCopy }):
 		return advice
-	case advice != "":
-		return advice + "; or " + empty
+	case !advice.IsZero():
+		return core.Hintf("%s; or %s", advice, empty)
 	}
-	return "no snapshot in the cluster has its data; to " + empty
+	return core.Hintf("no snapshot in the cluster has its data; to %s", empty)
 }
 
 // removalHint says how to give up the node for which a service waits, and what is left of its data then.
-func removalHint(v *state.View, service, node string) string {
-	hint := "if you have made sure that it is off: instar cluster remove " + node
+func removalHint(v *state.View, service, node string) core.Hint {
+	const removal = "if you have made sure that it is off: %s"
+	hint := core.Hintf(removal, core.Command("cluster remove", node))
 	data := planning.DataOf(v, service, nil, time.Time{})
 	if len(data.Places) == 0 || data.Places[0].Kind != core.DataVolume {
 		return hint
 	}
-	if refill := refillHint(v, service); refill != "" {
-		return hint + " -wait. Then " + refill
+	if refill := refillHint(v, service); !refill.IsZero() {
+		return core.Hintf(removal+". Then %s", core.Command("cluster remove", node, "-wait"), refill)
 	}
 
 	data.Places = slices.DeleteFunc(data.Places, func(p core.DataPlace) bool { return p.Node == node })
-	return hint + ". That gives up the newest data; then " + cmp.Or(data.Advice(), "no copy or backup has any")
+	return core.Hintf("%s. That gives up the newest data; then %s", hint,
+		cmp.Or(data.Hint(), core.Hintf("no copy or backup has any")))
 }
 
 // imbalanceRisk reports that one node has far more instances than another, if a rebalance would move some.
@@ -140,7 +144,7 @@ func (f *Finder) imbalanceRisk(v *state.View) []core.Risk {
 		return nil
 	}
 	return []core.Risk{risk(core.ProblemImbalance, core.SeverityNotice,
-		"`instar service rebalance` lists the moves, and makes them",
+		core.Hintf("`%s` lists the moves, and makes them", core.Command("service rebalance")),
 		"instances are spread unevenly: %s has %d, %s has %d", fullest, on[fullest], emptiest, on[emptiest])}
 }
 
@@ -169,11 +173,12 @@ func sourceRisks(v *state.View) (out []core.Risk) {
 		view := state.SourceView(v, source)
 		if view.State.IsFailure() {
 			out = append(out, about(name, risk(core.ProblemSourceFails, core.SeverityWarning,
-				"instar source show "+name, "source %s: %s", name, view.Message)))
+				core.Command("source show", name).Hint(), "source %s: %s", name, view.Message)))
 		}
-		hint := "change its declaration in Git, or apply the whole branch again: instar source sync " + name
+		hint := core.Hintf("change its declaration in Git, or apply the whole branch again: %s",
+			core.Command("source sync", name))
 		if view.State == core.SourcePaused {
-			hint = "to apply the whole branch again: instar source resume " + name
+			hint = core.Hintf("to apply the whole branch again: %s", core.Command("source resume", name))
 		}
 		for _, d := range view.Differences {
 			differs := about(name, risk(core.ProblemSourceDiffers, core.SeverityWarning,

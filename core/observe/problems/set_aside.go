@@ -1,7 +1,6 @@
 package problems
 
 import (
-	"fmt"
 	"path"
 	"slices"
 
@@ -27,8 +26,9 @@ func setAsideRisks(v *state.View) (out []core.Risk) {
 		if s.Newer {
 			severity = core.SeverityWarning
 		}
-		hint := fmt.Sprintf("to use it: `instar volume restore %[1]s %[2]s`; to free the space: "+
-			"`instar volume snapshot remove %[1]s %[2]s`", state.DeclaredName(v, s.Service), s.Name)
+		hint := core.Hintf("to use it: `%s`; to free the space: `%s`",
+			core.Command("volume restore", state.DeclaredName(v, s.Service), s.Name),
+			core.Command("volume snapshot remove", state.DeclaredName(v, s.Service), s.Name))
 		out = append(out, about(id, serviceRisk(s.Service, core.ProblemDataSetAside, severity, hint,
 			"service %s: node %s keeps %d MiB of its data of %s (%s)",
 			s.Service, s.Node, wholeMiB(bytes), s.Taken.UTC().Format("2006-01-02 15:04:05 MST"), s.Reason)))
@@ -45,7 +45,7 @@ func differingRisks(v *state.View) (out []core.Risk) {
 		}
 
 		dir := path.Join(node.VolumeDir, ".differing", report.Service)
-		hint := fmt.Sprintf("check whether the volume needs them; to free the space, on %s: `sudo rm -r %q`", node.Name, dir)
+		hint := core.Hintf("check whether the volume needs them; to free the space, on %s: `sudo rm -r %q`", node.Name, dir)
 		out = append(out, about(id, serviceRisk(report.Service, core.ProblemDataSetAside, core.SeverityNotice, hint,
 			"service %s: node %s keeps %d MiB of files in which its copy has differed from the volume",
 			report.Service, node.Name, wholeMiB(report.Differing))))

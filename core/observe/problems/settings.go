@@ -29,7 +29,8 @@ func settingsRisks(v *state.View) (out []core.Risk) {
 		}
 		if settings.Edited {
 			out = append(out, nodeRisk(name, core.ProblemSettingsDiffer, core.SeverityNotice,
-				"check it there with `instard validate`, and restart instard; `instar cluster configure DIR` does both",
+				core.Hintf("check it there with `instard validate`, and restart instard; `%s` does both",
+					core.Command("cluster configure", "DIR")),
 				"the configuration of %s was edited, and takes effect at the next start of instard", name))
 		}
 	}
@@ -53,8 +54,9 @@ func strandedRisks(v *state.View, reports []hosts.Report) (out []core.Risk) {
 
 		for _, name := range slices.Sorted(maps.Keys(reasons)) {
 			r := serviceRisk(name, core.ProblemIrreplaceable, core.SeverityWarning,
-				"allow it again, or apply a revision that does not need it. To see what has changed: instar node show "+
-					node+" -settings", "service %s could not start again on %s: %s", name, node, reasons[name])
+				core.Hintf("allow it again, or apply a revision that does not need it. To see what has changed: %s",
+					core.Command("node show", node, "-settings")), "service %s could not start again on %s: %s", name, node,
+				reasons[name])
 			r.Node = node
 			out = append(out, r)
 		}
@@ -100,12 +102,12 @@ func blockRisks(block string, nodes []core.NodeSettings) []core.Risk {
 			like = append(like, node.Node)
 		}
 	}
-	return []core.Risk{{
+	return []core.Risk{core.Risk{
 		Code: core.ProblemSettingsDiffer, Severity: core.SeverityWarning, Subject: block,
 		Message: fmt.Sprintf("the settings of %s differ from those of %s: %s",
 			listSome(unlike), listSome(like), listSome(paths)),
-		Hint: "`instar node show " + unlike[0] + " -settings` shows them, and `instar cluster configure DIR` changes them",
-	}}
+	}.WithHint("`%s` shows them, and `%s` changes them",
+		core.Command("node show", unlike[0], "-settings"), core.Command("cluster configure", "DIR"))}
 }
 
 // driverVersionRisks names the drivers with several versions. Digests may differ, because architectures do.
@@ -132,9 +134,8 @@ func driverVersionRisks(v *state.View) (out []core.Risk) {
 			out = append(out, core.Risk{
 				Code: core.ProblemSettingsDiffer, Severity: core.SeverityNotice, Subject: id,
 				Message: "driver " + id + " has several versions: " + strings.Join(versions, "; "),
-				Hint: "`instar cluster configure DIR -driver FILE` installs one on all nodes; " +
-					"an included driver needs `instar cluster upgrade`",
-			})
+			}.WithHint("`%s` installs one on all nodes; an included driver needs `%s`",
+				core.Command("cluster configure", "DIR", "-driver", "FILE"), core.Command("cluster upgrade")))
 		}
 	}
 	return out

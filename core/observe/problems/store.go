@@ -18,7 +18,7 @@ func storeRisks(reports []hosts.Report) (out []core.Risk) {
 			severity = core.SeverityCritical
 		}
 		out = append(out, nodeRisk(node, core.ProblemStoreDamaged, severity,
-			"check the disk of "+node+", and run there: `instar snapshot repair`",
+			core.Hintf("check the disk of %s, and run there: `%s`", node, core.Command("snapshot repair")),
 			"the store of node %s is damaged: %s", node, damage.Text))
 	}
 	return out

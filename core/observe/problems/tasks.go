@@ -13,20 +13,27 @@ import (
 func taskRisks(v *state.View) (out []core.Risk) {
 	for _, t := range state.Tasks.All(v) {
 		t.Service = state.TaskOwner(v, t.Service, t.Name)
-		r, args := core.Risk{Severity: core.SeverityWarning, Service: t.Service, Subject: t.Name}, t.Service+" "+t.Name
+		r := core.Risk{Severity: core.SeverityWarning, Service: t.Service, Subject: t.Name}
 		var what string
 		switch {
 		case t.Paused != nil:
-			r.Code, r.Since, r.Hint = core.ProblemTaskPaused, t.Paused.Since, "instar task resume "+args
+			r.Code = core.ProblemTaskPaused
+			r.Since = t.Paused.Since
+			r.SetHint(core.Command("task resume", t.Service, t.Name).Hint())
 			what = "is paused since " + r.Since.Format("2006-01-02 15:04 MST")
 		case t.Schedule == "":
 			continue
 		case t.LastFailure.After(t.LastSuccess):
-			r.Code, r.Since, r.Cause, what = core.ProblemTaskFailed, t.LastFailure, lastFailureOf(v, &t), "has failed"
-			r.Hint = fmt.Sprintf("read `instar task logs %s`; after a repair: instar task run %s", args, args)
+			r.Code = core.ProblemTaskFailed
+			r.Since, r.Cause = t.LastFailure, lastFailureOf(v, &t)
+			what = "has failed"
+			r.SetHint(core.Hintf("read `%s`; after a repair: %s", core.Command("task logs", t.Service, t.Name),
+				core.Command("task run", t.Service, t.Name)))
 			r.Next = "runs it again at its next scheduled time"
 		case t.LastMissed.After(t.LastSuccess):
-			r.Code, r.Since, r.Hint = core.ProblemTaskMissed, t.LastMissed, "to run it now: instar task run "+args
+			r.Code = core.ProblemTaskMissed
+			r.Since = t.LastMissed
+			r.SetHint(core.Hintf("to run it now: %s", core.Command("task run", t.Service, t.Name)))
 			what = "has missed a run: " + t.WhyMissed
 		default:
 			continue

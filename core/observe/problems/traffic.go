@@ -1,7 +1,6 @@
 package problems
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -21,14 +20,16 @@ const (
 func routeRisks(v *state.View) (out []core.Risk) {
 	for name, route := range state.Routes.All(v) {
 		var nodes []string
-		why, works := "", false
+		var cause *core.Failure
+		works := false
 		for _, status := range state.RouteStatuses.By(v, state.ByParent, name) {
 			switch {
 			case !isAnswering(v, status.Node):
 			case status.Failure == "":
 				works = true
 			default:
-				nodes, why = append(nodes, status.Node), status.Failure
+				nodes = append(nodes, status.Node)
+				cause = &core.Failure{Message: status.Failure, Node: status.UnreachedNode()}
 			}
 		}
 		if len(nodes) == 0 || route.Removed {
@@ -40,8 +41,11 @@ func routeRisks(v *state.View) (out []core.Risk) {
 			continue
 		}
 		r := serviceRisk(route.Service, core.ProblemRouteFails, criticalIf(!works),
-			"remove the cause there; details: instar route show "+name, "route %s is not in effect on %s", name, listSome(nodes))
-		r.Subject, r.Cause, r.Next = name, &core.Failure{Message: why}, "retries every few seconds"
+			core.Hintf("remove the cause there; details: %s", core.Command("route show", name)),
+			"route %s is not in effect on %s", name, listSome(nodes))
+		r.Subject = name
+		r.Cause = cause
+		r.Next = "retries every few seconds"
 		out = append(out, r)
 	}
 	return out
@@ -68,8 +72,8 @@ func certificateFileRisks(v *state.View, reports []hosts.Report, now time.Time) 
 			verb, since = "has expired", first
 		}
 		r := serviceRisk(route.Service, core.ProblemCertificate, criticalIf(now.After(first)),
-			fmt.Sprintf("replace %s and its key on %s, or let instar renew it: acme in the tls block",
-				route.Spec.TLS.Certificate, listSome(nodes)),
+			core.Hintf("replace %s and its key on %s, or let instar renew it: acme in the tls block", route.Spec.TLS.Certificate,
+				listSome(nodes)),
 			"the certificate of route %s %s on %s", name, verb, first.UTC().Format("2006-01-02 15:04 MST"))
 		r.Subject, r.Since = name, since
 		out = append(out, r)
@@ -98,13 +102,14 @@ func requestRisks(v *state.View, reports []hosts.Report, now time.Time) (out []c
 			total, failed = total+reports[i].Requests[name].Total, failed+reports[i].Requests[name].Failed
 		}
 		if failed >= minFailedRequests && failed >= total*minFailedShare {
-			hint := fmt.Sprintf("read `instar logs %s`", name)
+			hint := core.Hintf("read `%s`", core.Command("logs", name))
 			newest, _ := state.Rollouts.Get(v, core.RolloutID(name, svc.Rollouts))
-			if back := undo.Hint(&newest, &svc); back != "" {
-				hint += "; if a deploy has caused it, " + back
+			if back := undo.Hint(&newest, &svc); !back.IsZero() {
+				hint = core.Hintf("%s; if a deploy has caused it, %s", hint, back)
 			}
 			if hasJustMoved(v, name, now) {
-				hint = "it had no instance while its data went to another node; this ends a minute after it serves again"
+				hint = core.Hintf("it had no instance while its data went to another node; " +
+					"this ends a minute after it serves again")
 			}
 			out = append(out, serviceRisk(name, core.ProblemRequestsFail, criticalIf(failed >= total*criticalFailedShare),
 				hint, "service %s: %.0f %% of the requests of the last minute got a 5xx answer, or none", name, 100*failed/total))

@@ -23,7 +23,8 @@ func undestroyedRisks(v *state.View) (out []core.Risk) {
 
 	for _, first := range firsts {
 		r := serviceRisk(first.Service, core.ProblemNotDestroyed, core.SeverityWarning,
-			"correct the cause on "+first.Node+"; for the output of the instance: instar logs "+first.ID,
+			core.Hintf("correct the cause on %s; for the output of the instance: %s", first.Node,
+				core.Command("logs", first.ID)),
 			"service %s has %s that could not be destroyed yet",
 			first.Service, english.Count(counts[first.Service], "instance"))
 		r.Cause = &core.Failure{Message: first.ID + " on " + first.Node + ": " + first.Undestroyed}

@@ -22,7 +22,7 @@ func unguardedRisks(v *state.View, now time.Time) (out []core.Risk) {
 		}
 
 		r := nodeRisk(name, core.ProblemUnguarded, core.SeverityWarning,
-			"look for unknown clients in the logs of its services, and let its firewall flush only its own tables",
+			core.Hintf("look for unknown clients in the logs of its services, and let its firewall flush only its own tables"),
 			"direct ports and projects on %s were unguarded until %s: another program had deleted instar's rules",
 			name, node.Direct.Gap.Format(time.DateTime+" MST"))
 		if age > gapWarning {

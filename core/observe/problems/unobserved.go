@@ -15,7 +15,7 @@ func unmeasuredRisks(v *state.View, reports []hosts.Report) (out []core.Risk) {
 				continue
 			}
 			out = append(out, about("usage", serviceRisk(name, core.ProblemUnobserved, core.SeverityWarning,
-				"instar scale explain "+name, "service %s may not scale, because %s", name, why)))
+				core.Command("scale explain", name).Hint(), "service %s may not scale, because %s", name, why)))
 			break
 		}
 	}
@@ -26,7 +26,8 @@ func unmeasuredRisks(v *state.View, reports []hosts.Report) (out []core.Risk) {
 func (h *health) unreachedRisk(v *state.View, inst *state.UnwellInstance) core.Risk {
 	name := h.svc.Name
 	r := serviceRisk(name, core.ProblemInstanceUnreachable, criticalIf(h.isDown()),
-		"open the way from "+inst.Node+" to it. If the instance is broken: instar service restart "+name,
+		core.Hintf("open the way from %s to it. If the instance is broken: %s", inst.Node,
+			core.Command("service restart", name)),
 		"the health of service %s is unknown: its checks do not reach an instance", name)
 	r.Since, r.Next = inst.Status.Updated, "keeps the instance until a replacement is healthy"
 	if activeSpec(v, h.svc).Single {

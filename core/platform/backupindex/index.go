@@ -211,7 +211,7 @@ func (c Catalog) Choose(want Choice) (core.BackupSummary, error) {
 		what += " with data of " + strconv.Quote(want.Service)
 	}
 	return core.BackupSummary{}, core.Errorf(core.CodeNotFound, "the repository has no %s", what).
-		WithHint("`instar backup list` lists the backups")
+		WithHint("`%s` lists the backups", core.Command("backup list"))
 }
 
 // isLackingIn reports whether a backup has other data of the service, but lacks the data that matters. Without a

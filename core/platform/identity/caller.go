@@ -128,8 +128,8 @@ func (c Caller) CheckScope(service string) error {
 	}
 	return core.Errorf(core.CodeDenied, "%s may change only %s, not the service %q",
 		c.Principal, strings.Join(c.Services, ", "), service).WithObject(core.KindService, service).
-		WithHint("an administrator can give you a token that names it: instar token create NAME -role deployer -service %s",
-			service)
+		WithHint("an administrator can give you a token that names it: %s",
+			core.Command("token create", "NAME", "-role", "deployer", "-service", service))
 }
 
 // HasService reports whether the caller's token names a service, or its ensemble.

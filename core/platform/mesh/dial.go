@@ -156,7 +156,7 @@ func (m *Mesh) clientHandshake(ctx context.Context, raw net.Conn, node, protocol
 	c.Peer = Peer{Node: peer.Node, Certificate: state.PeerCertificates[0]}
 	if node != "" && peer.Node != node {
 		return nil, core.Errorf(core.CodeDenied, "node %q answers at this address", peer.Node).
-			WithHint("two nodes may have the same address: see instar cluster status")
+			WithHint("two nodes may have the same address: see %s", core.Command("cluster status"))
 	}
 	return c, nil
 }

@@ -16,7 +16,7 @@ import (
 // Views joins services and rollouts with the state of their instances.
 type Views struct {
 	Problems *problems.Finder
-	Waiting  func(v *state.View, service string) string // what the planner of a service waits for
+	Waiting  func(v *state.View, service string) core.Waits // what the planner of a service waits for
 	Now      func() time.Time
 }
 
@@ -85,10 +85,11 @@ func (h Views) Rollout(v *state.View, r core.Rollout) core.RolloutView {
 	}
 	p.Undecided = h.Problems.BlockedBy(v)
 	if p.Undecided == "" {
-		p.Waiting = h.Waiting(v, r.Service)
+		p.Waits = h.Waiting(v, r.Service)
 	} else {
-		p.Waiting = p.Undecided
+		p.Waits = core.Waits{{Kind: core.WaitForOther, Text: p.Undecided}}
 	}
+	p.Waiting = p.Waits.Text()
 	return out
 }
 

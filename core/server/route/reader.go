@@ -58,7 +58,8 @@ func (r Reader) CheckRead(services ...string) error {
 func (r Reader) ErrNotOwn(kind core.Kind, id string) error {
 	return core.Errorf(core.CodeDenied, "%s may read only what belongs to %s, not the %s %q",
 		r.Principal, r.ServiceList(), kind, id).
-		WithObject(kind, id).WithHint("an administrator can give you a token with more services: instar token create -h")
+		WithObject(kind, id).WithHint("an administrator can give you a token with more services: %s",
+		core.Command("token create", "-h"))
 }
 
 // HasRevision reports whether any revision of the caller's services passes a test.

@@ -68,15 +68,15 @@ func (r Roles) Check(c identity.Caller, what string) error {
 func (r Roles) errRole(c identity.Caller, what string) error {
 	e := core.Errorf(core.CodeDenied, "%s has the role %s, which does not allow %s; %s",
 		c.Principal, c.Role, what, r.Needs())
-	const hint = "an administrator can give you a token: instar token create NAME"
+	const hint = "an administrator can give you a token: %s"
 	switch {
 	case c.Via != "" && c.Role == core.AccessViewer:
 		return e.WithHint("local users of the worker %s are viewers: call a voter, or use a token (instar login ADDRESS)",
 			c.Via)
 	case r.permission != "":
-		return e.WithHint(hint+" -role %s -allow %s", c.Role, r.permission)
+		return e.WithHint(hint, core.Command("token create", "NAME", "-role", string(c.Role), "-allow", string(r.permission)))
 	}
-	return e.WithHint(hint + " -role ROLE")
+	return e.WithHint(hint, core.Command("token create", "NAME", "-role", "ROLE"))
 }
 
 // Needs describes the roles for a refusal: "it needs the role admin".

@@ -7,7 +7,7 @@ import (
 )
 
 // StopUnknownCommand is the command that stops unknown instances, before or after the approval.
-const StopUnknownCommand = "instar recovery approve -destroy-unknown"
+var StopUnknownCommand = core.Command("recovery approve", "-destroy-unknown")
 
 // IsUnknownRunning reports whether a finding is that of a running instance that the state does not have, on a node of
 // the cluster or at a shared target.
@@ -45,7 +45,7 @@ func FindUnknownOf(r state.Reader, service string) (core.Finding, bool) {
 // PausedSources returns the names of the Git sources that a restore has paused.
 func PausedSources(r state.Reader) (names []string) {
 	for name, source := range state.Sources.All(r) {
-		if source.Paused == core.PausedByRestore {
+		if source.IsPausedByRestore() {
 			names = append(names, name)
 		}
 	}

@@ -64,9 +64,9 @@ func (w *writer) describeNode() {
 	for _, t := range now.Targets {
 		was, known := targets[target(&t)]
 		switch {
-		case !known && t.Reason == core.TargetStarting: // like every new target
-		case now.Shutdown != nil, before != nil && before.Shutdown != nil && t.Reason == core.TargetStarting:
-		case !t.Healthy && (was.Healthy || !known || was.Reason == core.TargetStarting && t.Reason != core.TargetStarting):
+		case !known && t.IsStarting(): // like every new target
+		case now.Shutdown != nil, before != nil && before.Shutdown != nil && t.IsStarting():
+		case !t.Healthy && (was.Healthy || !known || was.IsStarting() && !t.IsStarting()):
 			w.add(core.TopicDriver, warning, about, "%s on %s is not healthy%s", target(&t), now.Name, withReason(t.Reason))
 		case t.Healthy && known && !was.Healthy:
 			w.add(core.TopicDriver, notable, about, "%s on %s is healthy", target(&t), now.Name)

@@ -72,7 +72,7 @@ func (w *writer) describeDecision() {
 	if now.Mode == core.ScaleObserves {
 		verb = "would be"
 	}
-	_, why, _ := strings.Cut(now.Text, ": ") // the text begins with the count, which the sentence already has
+	why := strings.TrimPrefix(now.Text, english.Count(now.From, "instance")+": ") // the sentence already has the count
 	about := core.Notice{Service: now.Service}
 	if now.To == now.From {
 		w.add(core.TopicService, severity, about, "service %s would stay at %s%s",

@@ -26,7 +26,7 @@ func Lost(r state.Reader, inst *core.Instance) (v core.TargetView, isLost bool) 
 	v.Scope, v.Node = core.ScopeNode, inst.Node
 	node, isKnown := state.Nodes.Get(r, inst.Node)
 	switch t, has := Find(node.Targets, v.ID); {
-	case !isKnown, inst.Driver == "", t.Healthy, t.Reason == core.TargetStarting:
+	case !isKnown, inst.Driver == "", t.Healthy, t.IsStarting():
 	case has:
 		v.Uncontrolled = cmp.Or(t.Reason, "it is not healthy")
 	default:

@@ -20,9 +20,8 @@ func Risks(r state.Reader) (out []core.Risk) {
 		out = append(out, core.Risk{
 			Code: core.ProblemDriver, Severity: core.SeverityWarning, Subject: v.ID, Node: v.Node,
 			Message: "target " + v.ID + " on " + v.Node + " has instances that may still run, but " + v.Uncontrolled,
-			Hint: setting.NewTarget(kind, driver, name) + ", with its former attributes. If it is gone for good: " +
-				GiveUpCommand(v.ID, v.Node),
-		})
+		}.WithHint("%s, with its former attributes. If it is gone for good: %s",
+			setting.NewTarget(kind, driver, name), GiveUpCommand(v.ID, v.Node)))
 	}
 
 	for _, v := range Shared(r) {
@@ -32,16 +31,14 @@ func Risks(r state.Reader) (out []core.Risk) {
 			out = append(out, core.Risk{
 				Code: core.ProblemRecovery, Severity: core.SeverityWarning, Subject: v.ID,
 				Message: "target " + v.ID + " is paused since a restore: this cluster changes nothing there",
-				Hint:    "unless this cluster is a trial, make sure that the original is gone, then: " + ResumeCommand,
-			})
+			}.WithHint("unless this cluster is a trial, make sure that the original is gone, then: %s", ResumeCommand))
 		}
 		isUnreached := why != "" && why != UnheldReason
 		if isUnreached && !v.GivenUp && len(v.Services) > 0 {
 			out = append(out, core.Risk{
 				Code: core.ProblemDriver, Severity: core.SeverityWarning, Subject: v.ID,
 				Message: "target " + v.ID + " cannot be controlled, and may still be serving: " + why,
-				Hint:    "repair it. If it is gone for good: " + GiveUpCommand(v.ID, ""),
-			})
+			}.WithHint("repair it. If it is gone for good: %s", GiveUpCommand(v.ID, "")))
 		}
 
 		for _, node := range slices.Sorted(maps.Keys(v.Others)) {
@@ -49,9 +46,8 @@ func Risks(r state.Reader) (out []core.Risk) {
 				Code: core.ProblemDriver, Severity: core.SeverityWarning, Subject: v.ID + "/" + node,
 				Message: fmt.Sprintf("%s cannot manage target %s: it reaches %s, but the cluster uses %s",
 					node, v.ID, v.Others[node], v.Backend),
-				Hint: fmt.Sprintf("give all nodes the same backend, or remove the block on %s. If that node is right: "+
-					"instar target accept %s -node %[1]s", node, v.ID),
-			})
+			}.WithHint("give all nodes the same backend, or remove the block on %s. If that node is right: %s",
+				node, core.Command("target accept", v.ID, "-node", node)))
 		}
 	}
 	for name := range state.Services.All(r) {

@@ -13,20 +13,20 @@ import (
 )
 
 // ResumeCommand is the command that ends the pause of shared targets.
-const ResumeCommand = "instar target resume"
+var ResumeCommand = core.Command("target resume")
 
 // PausedReason says why nothing changes at a paused target.
-const PausedReason = "it is paused since a restore, until: " + ResumeCommand
+var PausedReason = "it is paused since a restore, until: " + ResumeCommand.String()
 
 // UnheldReason is the result of WhyUnreached while a lease moves.
 const UnheldReason = "no node has its lease yet"
 
 // GiveUpCommand returns the command after which nothing waits for a target. node is empty for a shared one.
-func GiveUpCommand(id, node string) string {
+func GiveUpCommand(id, node string) core.Remedy {
 	if node != "" {
-		id += " -node " + node
+		return core.Command("target give-up", id, "-node", node)
 	}
-	return "instar target give-up " + id
+	return core.Command("target give-up", id)
 }
 
 // Reaches reports whether the backend that a node has reported is that of a lease.

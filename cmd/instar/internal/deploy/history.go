@@ -2,7 +2,6 @@ package deploy
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strconv"
 
@@ -60,14 +59,11 @@ func (u commands) revisionState(s *core.Service, revision int, last *core.Rollou
 	return ""
 }
 
-// requested matches the reason of a rollout that names its author: "rollback requested by token:ann: wrong prices".
-var requested = regexp.MustCompile(`^(\w+) requested by (.+?)(?:: (.*))?$`)
-
 // authorAndReason returns two cells of a table.
 func authorAndReason(r *core.Rollout) (author, reason string) {
 	author, reason = r.Author, r.Reason
-	if m := requested.FindStringSubmatch(reason); m != nil {
-		author, reason = cmp.Or(author, m[2]), cmp.Or(m[3], m[1])
+	if request := r.EffectiveRequest(); request.By != "" {
+		author, reason = cmp.Or(author, request.By), cmp.Or(request.Reason, string(request.Action))
 	}
 	return table.Clean(author), table.Abbreviate(reason)
 }

@@ -69,7 +69,7 @@ func findTargets(node *core.Node, kind core.DriverKind, driver, name string) (us
 	for _, t := range node.Targets {
 		switch {
 		case t.Kind != kind || t.Driver != driver || cmp.Or(name, t.Name) != t.Name:
-		case t.Healthy || t.Reason == core.TargetStarting:
+		case t.Healthy || t.IsStarting():
 			usable = append(usable, t)
 		default:
 			lack = fmt.Sprintf("target %s/%s of node %s is not healthy: %s", driver, t.Name, node.Name, t.Reason)

@@ -69,7 +69,7 @@ func (o *Order) copyOriginals(ctx context.Context) error {
 		case g.Dir == "":
 			return core.Errorf(core.CodeUnsupported, "volume %s needs %s of node %s, which is neither in the backup nor a "+
 				"directory of the leader", g.Volume, g.Source, g.Node).
-				WithHint("once a service runs with that directory as its source, `instar backup create` saves it")
+				WithHint("once a service runs with that directory as its source, `%s` saves it", core.Command("backup create"))
 		case first < i:
 			g.Copy, g.HasChanged = all[first].Copy, all[first].HasChanged
 		default:

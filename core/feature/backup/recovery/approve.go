@@ -202,7 +202,8 @@ func abortTaskRollouts(tx *state.Tx) {
 		if !hasTasks || r.Phase >= core.RolloutSwitching || r.AbortAsked != "" {
 			continue
 		}
-		r.AbortAsked = "the cluster was restored, and whether tasks of this rollout have run since the snapshot is not known"
+		r.AskAbort(core.RolloutAbort{Cause: core.AbortedByRestore},
+			"the cluster was restored, and whether tasks of this rollout have run since the snapshot is not known")
 		state.Rollouts.Put(tx, id, r)
 	}
 }

@@ -135,7 +135,8 @@ func checkResumable(r state.Reader, lease *core.Lease) error {
 			code = core.CodeUnavailable
 		}
 		return core.Errorf(code, "target %s cannot be resumed: %s", lease.ID(), why).
-			WithHint("`instar status` says what to do. To resume only another one: %s TARGET", targets.ResumeCommand)
+			WithHint("`%s` says what to do. To resume only another one: %s TARGET", core.Command("status"),
+				targets.ResumeCommand)
 	}
 	if lacksList(r, lease) {
 		return core.Errorf(core.CodeUnavailable, "target %s has not listed its instances yet", lease.ID()).

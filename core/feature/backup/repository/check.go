@@ -103,8 +103,8 @@ func (r *runner) findDamage(
 		verdict += "; the list of backups cannot show the damage (" + err.Error() + ")"
 	}
 	return core.Errorf(core.CodeCorrupt, "%s: %w", verdict, failure).
-		WithHint("run `instar backup create` to move each damaged pack aside and save its data again. Then remove the " +
-			"backups that `instar backup list` still shows as damaged, and check again")
+		WithHint("run `%s` to move each damaged pack aside and save its data again. Then remove the backups "+
+			"that `%s` still shows as damaged, and check again", core.Command("backup create"), core.Command("backup list"))
 }
 
 // reportDamage saves what a check has found. The packs of the earlier report stay in it until they are right or gone.

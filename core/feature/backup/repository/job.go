@@ -59,7 +59,7 @@ func checkBegin(r state.Reader, job *core.BackupJob) error {
 		return err
 	case stored.Paused && job.Action != core.BackupRestore && !job.Action.UsesSandbox():
 		return core.Errorf(core.CodeConflict, "backups are paused since the restore of this cluster, which may be a trial").
-			WithHint("if the original cluster does not run any more: instar backup resume")
+			WithHint("if the original cluster does not run any more: %s", core.Command("backup resume"))
 	case stored.AppendOnly && job.Action == core.BackupPrune:
 		return core.Errorf(core.CodeConflict, "the repository is append-only, so instar deletes nothing").
 			WithHint("use restic on a machine that may delete; docs/data/backups.md has the commands")
@@ -81,7 +81,7 @@ func mayBegin(r state.Reader, job *core.BackupJob) bool { return checkBegin(r, j
 func errRunning(job *core.BackupJob) error {
 	return core.Errorf(core.CodeConflict, "the job %s (%s) is running", job.Name, job.Action).
 		WithObject(core.KindBackupJob, job.Name).
-		WithHint("`instar backup status` shows its progress, and `instar backup cancel %s` ends it", job.Name)
+		WithHint("`%s` shows its progress, and `instar backup cancel %s` ends it", core.Command("backup status"), job.Name)
 }
 
 // begin writes a job with its transfers.
@@ -114,7 +114,7 @@ func (s *Service) Cancel(ctx context.Context, meta core.Meta, name string) (core
 		job, _ := state.BackupJobs.Get(tx, name)
 		if !job.IsRunning() {
 			return core.Errorf(core.CodeNotFound, "no job named %q is running", name).
-				WithHint("`instar backup status` lists the jobs")
+				WithHint("`%s` lists the jobs", core.Command("backup status"))
 		}
 		leaves, err := checkCancel(tx, &job)
 		if err != nil {

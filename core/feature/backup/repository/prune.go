@@ -23,7 +23,7 @@ func (s *Service) Remove(ctx context.Context, meta core.Meta, name string) (core
 	own := catalog.Backups(s.Node.ClusterID())
 	if !slices.ContainsFunc(own, func(b core.BackupSummary) bool { return b.Name == name }) {
 		return core.BackupJobView{}, core.Errorf(core.CodeNotFound, "this cluster has no backup named %q", name).
-			WithHint("`instar backup list` lists the backups")
+			WithHint("`%s` lists the backups", core.Command("backup list"))
 	}
 	if err := s.checkRemovable(catalog, name); err != nil {
 		return core.BackupJobView{}, err
@@ -56,7 +56,7 @@ func (s *Service) protectedBackups(catalog backupindex.Catalog) map[string]strin
 func (s *Service) checkRemovable(catalog backupindex.Catalog, name string) error {
 	if what, isProtected := s.protectedBackups(catalog)[name]; isProtected {
 		return core.Errorf(core.CodeConflict, "%s is %s", name, what).
-			WithHint("make another one first: instar backup create")
+			WithHint("make another one first: %s", core.Command("backup create"))
 	}
 
 	view := s.State.View()

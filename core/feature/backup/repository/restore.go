@@ -198,7 +198,8 @@ func chooseNode(r state.Reader, t *core.BackupTransfer, asked string) (string, e
 	case current != "" && why != "":
 		return "", core.Errorf(core.CodeConflict, "the data of %s is on its node, and %s", t.Service, why).
 			WithObject(core.KindNode, current).
-			WithHint("if it is lost for good, and is off: instar cluster remove %s -wait; then restore again", current)
+			WithHint("if it is lost for good, and is off: %s; then restore again",
+				core.Command("cluster remove", current, "-wait"))
 	case current != "" && asked != "" && asked != current && !t.IfMissing:
 		return "", core.Errorf(core.CodeConflict, "the volumes of %s are on node %s, which runs", t.Service, current).
 			WithHint("restore without -node; `instar volume move %s -to %s` moves them", t.Service, asked)

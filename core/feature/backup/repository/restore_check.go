@@ -54,7 +54,7 @@ func (s *Service) checkRestore(ctx context.Context, plan *core.BackupJobView) er
 	}
 	return core.Errorf(core.CodeConflict, "%s cannot be restored %s", plan.Service, strings.Join(sentences, "; nor ")).
 		WithObject(core.KindService, plan.Service).
-		WithHint("nothing has changed; %s", checks[0].remedy(view, "repeat this command with -in-place"))
+		WithHint("nothing has changed; %s", checks[0].remedy(view, core.Hintf("repeat this command with -in-place")))
 }
 
 func groupByNode(service string, parts []core.BackupTransfer) (checks []restoreCheck) {
@@ -90,17 +90,18 @@ func (s *Service) askNodes(ctx context.Context, checks []restoreCheck) {
 }
 
 // remedy says what an operator can do. inPlace says how to restore in place.
-func (c *restoreCheck) remedy(r state.Reader, inPlace string) string {
+func (c *restoreCheck) remedy(r state.Reader, inPlace core.Hint) core.Hint {
 	if len(c.lacks.Room) == 0 {
-		return "correct that on node " + c.node
+		return core.Hintf("correct that on node %s", c.node)
 	}
 
-	remedy := fmt.Sprintf("free some room on node %s (`instar volume snapshot list` shows what instar keeps)", c.node)
+	remedy := core.Hintf("free some room on node %s (`%s` shows what instar keeps)",
+		c.node, core.Command("volume snapshot list"))
 	isAllowed := checkInPlace(r, c.service, &core.BackupRestoreRequest{InPlace: true}) == nil
 	if !c.lacks.FitsInPlace || !isAllowed {
 		return remedy
 	}
-	return fmt.Sprintf("%s, or %s. That deletes the current data of its volumes first, so it cannot be undone, and %s "+
+	return core.Hintf("%s, or %s. That deletes the current data of its volumes first, so it cannot be undone, and %s "+
 		"is down during the fetch", remedy, inPlace, c.service)
 }
 
@@ -117,10 +118,10 @@ func (s *Service) RestoreRisks(ctx context.Context) (risks []core.Risk) {
 		}
 		if all := c.lacks.All(); len(all) > 0 {
 			risks = append(risks, core.Risk{
-				Severity: core.SeverityWarning, Service: c.service,
+				Code: core.FindingRestoreLacks, Severity: core.SeverityWarning, Service: c.service,
 				Message: fmt.Sprintf("%s could not be restored on node %s: %s", c.service, c.node, strings.Join(all, "; ")),
-				Hint:    c.remedy(view, "restore with `instar backup restore "+c.service+" -in-place`"),
-			})
+			}.WithHint("%s", c.remedy(view,
+				core.Hintf("restore with `%s`", core.Command("backup restore", c.service, "-in-place")))))
 		}
 	}
 
@@ -128,7 +129,8 @@ func (s *Service) RestoreRisks(ctx context.Context) (risks []core.Risk) {
 		return risks
 	}
 	return append(risks, core.Risk{
-		Severity: core.SeverityNotice, Hint: "their nodes are unreachable, or have an older instard",
+		Code: core.FindingRestoreUnknown, Severity: core.SeverityNotice,
+		Hint:    "their nodes are unreachable, or have an older instard",
 		Message: "it is unknown whether there is room to restore " + english.Some(slices.Compact(unknown), 5),
 	})
 }

@@ -134,7 +134,7 @@ func checkCanEnd(r state.Reader, inst *core.Instance) error {
 	node, isKnown := state.Nodes.Get(r, inst.Node)
 	answers := func(t core.Target) bool {
 		isIts := t.Kind == core.DriverCompute && t.Driver == inst.Driver && t.Name == inst.Target
-		return isIts && (t.Healthy || t.Reason == core.TargetStarting)
+		return isIts && (t.Healthy || t.IsStarting())
 	}
 	if !isKnown || inst.Waits || slices.ContainsFunc(node.Targets, answers) {
 		return nil
@@ -154,7 +154,7 @@ func checkMayInterrupt(r state.Reader, inst *core.Instance) error {
 	rollout, isRunning := state.Rollouts.Get(r, state.CurrentRollout(r, inst.Service))
 	if isRunning && rollout.Phase != core.RolloutRollingBack {
 		return core.Errorf(core.CodeConflict, "rollout %s is in progress, and its instances use the data", rollout.ID()).
-			WithHint("wait for its end: instar rollout watch %s", rollout.ID())
+			WithHint("wait for its end: %s", core.Command("rollout watch", rollout.ID()))
 	}
 	return nil
 }
@@ -166,7 +166,8 @@ func freeSource(tx *state.Tx, t *core.BackupTransfer, now time.Time) error {
 	if isKept := t.Snapshot == ""; !isKept && len(users) > 0 {
 		for _, user := range users {
 			if user.Run == "" && user.Desired == core.DesiredRun && !user.Interrupted {
-				user.Interrupted, user.Reason = true, t.Source+" gets the data of a backup"
+				user.Interrupted = true
+				user.AskReplacement(t.Source + " gets the data of a backup")
 				state.Instances.Put(tx, user.ID, user)
 			}
 		}

@@ -163,7 +163,8 @@ func checkCancel(r state.Reader, job *core.BackupJob) (leaves string, err error)
 		isReplacing := t.State == core.TransferRestoring || t.State == core.TransferUndoing
 		if isReplacing || isReplacedSource(&t) || hasDiscarded(&t) {
 			return "", core.Errorf(core.CodeConflict, "the data of %s is being replaced already", t.Service).
-				WithHint("`instar backup status` shows the progress, and in the end what has become of the former data")
+				WithHint("`%s` shows the progress, and in the end what has become of the former data",
+					core.Command("backup status"))
 		}
 	}
 	return "", nil

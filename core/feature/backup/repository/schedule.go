@@ -70,7 +70,7 @@ func (s *Service) Unschedule(ctx context.Context, meta core.Meta, name string) (
 		others := without(r.Schedules, name)
 		if len(others) == len(r.Schedules) {
 			return core.Errorf(core.CodeNotFound, "no schedule of backups named %q", name).
-				WithHint("`instar backup status` lists the schedules")
+				WithHint("`%s` lists the schedules", core.Command("backup status"))
 		}
 		r.Schedules = others
 

@@ -13,8 +13,8 @@ import (
 func (n *Node) checkUnused(ctx context.Context) error {
 	used := func(why string) error {
 		return core.Errorf(core.CodeConflict, "node %s is not empty: %s", n.Name, why).
-			WithHint("a lost cluster needs an instard that has started with %s; "+
-				"`instar backup restore SERVICE` restores data into a running cluster", aside.NewDataDir)
+			WithHint("a lost cluster needs an instard that has started with %s; `%s` restores data into a running cluster",
+				aside.NewDataDir, core.Command("backup restore", "SERVICE"))
 	}
 	if n.Address != "" {
 		return used("it is a member of the cluster " + n.Store.ClusterName())

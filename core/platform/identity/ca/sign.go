@@ -53,8 +53,8 @@ func (c *CA) SignInterim(csr []byte, node string, now time.Time) (Issued, error)
 		return Issued{}, core.Errorf(core.CodeConflict,
 			"the cluster's CA is not valid before %s: a clock was ahead when it was made, or this clock is behind now",
 			c.cert.NotBefore.Format(time.RFC3339)).
-			WithHint("wait until then. Or set all clocks to that time, start instard, and run `instar cluster certificate " +
-				"renew -ca`; then correct the clocks, restart instard, and follow `instar status`")
+			WithHint("wait until then. Or set all clocks to that time, start instard, and run `instar cluster "+
+				"certificate renew -ca`; then correct the clocks, restart instard, and follow `%s`", core.Command("status"))
 	}
 	return c.signNode(csr, node, now, InterimLifetime)
 }

@@ -69,7 +69,7 @@ func (s *Store) Client(node string, alpn ...string) *tls.Config {
 			}
 			if node != "" && peer.Node != node {
 				return core.Errorf(core.CodeDenied, "node %q was called, %q answers", node, peer.Node).
-					WithHint("compare the members' addresses: instar cluster status")
+					WithHint("compare the members' addresses: %s", core.Command("cluster status"))
 			}
 			return nil
 		},

@@ -86,11 +86,9 @@ func (l *log) longWait(v *core.RolloutView, now time.Time) string {
 	isCreating := v.Rollout.Phase < core.RolloutCanary && v.Progress.Created < v.Progress.Wanted
 	hasTrouble := len(v.Progress.Troubles) > 0 && v.Rollout.Failure == nil
 	switch {
-	case v.Rollout.Phase == core.RolloutProvisioning && strings.Contains(text, "room for "):
+	case v.Rollout.Phase == core.RolloutProvisioning && v.Progress.WaitsFor(core.WaitForRoom):
 		text = "no room: " + text
-	case strings.Contains(text, "cannot end yet"), strings.Contains(text, "paused by its analysis"):
-	case strings.Contains(text, "instar rollout approve"): // also in a canary step
-	case strings.HasPrefix(text, "task "), strings.HasPrefix(text, "its turn"), strings.HasPrefix(text, "its ensemble"):
+	case v.Progress.WaitsFor(core.WaitForAnalysis, core.WaitForApproval, core.WaitForTask, core.WaitForEnsemble):
 	case (isCreating || v.Rollout.Phase == core.RolloutVerifying) && hasTrouble:
 		t := v.Progress.Troubles[0]
 		text = t.Instance + " on " + t.Node + ": " + t.Message
@@ -116,8 +114,7 @@ func (l *log) lastOutput(r *core.Rollout) string {
 	if r.Failure == nil || r.Phase >= core.RolloutSwitching {
 		return ""
 	}
-	instance, _, _ := strings.Cut(r.Failure.Message, " on ")
-	return l.newOutput(r.ID(), instance, r.Failure.Logs)
+	return l.newOutput(r.ID(), r.Failure.InstanceID(), r.Failure.Logs)
 }
 
 // newOutput formats the output of an instance of a rollout, unless it has been printed.

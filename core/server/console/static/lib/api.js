@@ -14,10 +14,11 @@ export const credentials = { token: '', onRefused: () => {} };
 
 /** A failed request. The status 0 means that there was no answer. */
 export class Problem extends Error {
-  constructor(status, message, hint) {
+  constructor(status, message, hint, remedies) {
     super(message);
     this.status = status;
     this.hint = hint;
+    this.remedies = remedies;
   }
 
   /** Whether the same request may succeed later. */
@@ -74,7 +75,7 @@ export async function request(method, path, { query, body, reason, requestID, si
 
   const answer = await response.json().catch(() => undefined);
   if (!answer?.detail) throw proxyProblem(response);
-  const problem = new Problem(response.status, answer.detail, answer.hint);
+  const problem = new Problem(response.status, answer.detail, answer.hint, answer.remedies);
   if (response.status === 401 && token === credentials.token) credentials.onRefused(problem);
   throw problem;
 }

@@ -1,5 +1,6 @@
 /** @file Joins the problems of the status with the views that help. */
 
+import { callersOfAll } from './placement.js';
 import { failureSentence, needsPerson, rolloutID, waitingSentence } from './rollout.js';
 import { serviceState } from './states.js';
 
@@ -50,14 +51,29 @@ function groupByCause(risks) {
 export const causesFirst = (risks) => groupByCause(risks).flatMap((cause) => [cause, ...cause.effects]);
 
 /**
- * Returns one entry for each incident, the most urgent first. It and its `effects` have the `href` of their views, and
- * `isMissed` if customers cannot use their service.
- * @param {object} status The answer of /v1/status.
+ * Returns the services of an incident that customers reach by a route: those that are down, and those that depend on one
+ * that is.
+ * @param {object[]} risks Of the incident.
+ * @param {object[]} services ServiceViews.
+ * @param {import('./placement.js').Row[]} rows
  */
-export function findConcerns({ risks = [], services }) {
+function publicEffects(risks, services, rows) {
+  const isPublic = (name) => services.some(({ service, routes }) => service.name === name && routes?.length > 0);
+  const down = new Set(risks.filter(({ isDown }) => isDown).map(({ service }) => service));
+  const callers = [...callersOfAll(down, rows).keys()];
+  return { missed: [...down].filter(isPublic), impaired: callers.filter(isPublic) };
+}
+
+/**
+ * Returns one entry for each incident, the most urgent first, with the services that customers have `missed` or find
+ * `impaired`. It and its `effects` have the `href` of their views, and `isDown` if their service has no healthy instance.
+ * @param {object} status The answer of /v1/status.
+ * @param {import('./placement.js').Row[]} rows They say which services call each other.
+ */
+export function findConcerns({ risks = [], services }, rows = []) {
   // The other members of an ensemble serve in the place of one that is down.
   const down = new Set(services.filter((view) => serviceState(view) === 'down' && !view.membership).map(({ service }) => service.name));
-  const isMissed = ({ service, code }) => down.has(service) || code === 'callee_down';
-  const concerns = risks.map((risk) => ({ ...concernOf(risk, services), isMissed: isMissed(risk) }));
-  return groupByCause(concerns.sort((a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity)));
+  const concerns = risks.map((risk) => ({ ...concernOf(risk, services), isDown: down.has(risk.service) }));
+  const incidents = groupByCause(concerns.sort((a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity)));
+  return incidents.map((incident) => ({ ...incident, ...publicEffects([incident, ...incident.effects], services, rows) }));
 }

@@ -67,3 +67,24 @@ export function placeServices({ services }, nodes, { instances, volumes, routes 
     };
   });
 }
+
+/**
+ * Returns the other families that depend on some, directly or through others, each with the affected ones that it calls.
+ * @param {Set<string>} families
+ * @param {Row[]} rows
+ * @returns {Map<string, string[]>}
+ */
+export function callersOfAll(families, rows) {
+  const callersOf = new Map(rows.map(({ family, callers }) => [family, callers]));
+  const found = new Map();
+
+  // A Set also visits what is added during the loop, so this reaches the callers of callers.
+  const affected = new Set(families);
+  for (const callee of affected) {
+    for (const caller of (callersOf.get(callee) ?? []).filter((name) => !families.has(name))) {
+      found.set(caller, [...(found.get(caller) ?? []), callee]);
+      affected.add(caller);
+    }
+  }
+  return found;
+}

@@ -50,7 +50,7 @@ export const isPaused = (rollout) => rollout.phase === 'canary' && Boolean(rollo
 export const needsPerson = (rollout) => missingApprovals(rollout) > 0 || isPaused(rollout) || Boolean(currentStep(rollout).manual);
 
 /** Returns what a rollout waits for, without the command for terminals: the console has buttons. */
-export const waitingSentence = ({ waiting }) => waiting?.replace(/(\. To [a-z ]+)?: instar rollout [^;]*/g, '').replace(/^revision/, 'Revision');
+export const waitingSentence = ({ waits }) => waits?.map(({ text }) => text).join('; ').replace(/^revision/, 'Revision');
 
 /** Returns the sentence that `instar apply` prints for a rollout that has not succeeded. */
 export function failureSentence(rollout) {

@@ -66,15 +66,15 @@ export function callout(tone, message, ...details) {
 
 /**
  * A hint of the API. A command becomes a link if the console can show or do the same.
- * @param {string} hint
+ * @param {{hint: string, remedies?: import('../model/commands.js').Remedy[]}} advice
  */
-export const withCommands = (hint) => splitCommands(hint).map(({ text, isCode, label, href }) => {
+export const withCommands = ({ hint, remedies = [] }) => splitCommands(hint, remedies).map(({ text, isCode, label, href }) => {
   if (href) return h('a.command', { href, title: text }, label);
   return isCode ? code(text) : text;
 });
 
 /** An error with its remedy; nothing without an error. */
-export const problem = (error) => error && callout('bad', error.message, error.hint && h('p', withCommands(error.hint)));
+export const problem = (error) => error && callout('bad', error.message, error.hint && h('p', withCommands(error)));
 
 /** Large numbers, each as [label, value, note]. */
 export function figures(...all) {

@@ -14,12 +14,12 @@ export async function loadRisks(...beginnings) {
 const shorten = (lines, most) => (lines.length > most + 1 ? [lines[0], '…', ...lines.slice(1 - most)] : lines);
 
 /** Everything but the message of a Risk, with at most maxLines of the program's output. */
-export function riskDetails({ cause, since, next, next_at: nextAt, hint }, maxLines = Infinity) {
+export function riskDetails({ cause, since, next, next_at: nextAt, hint, remedies }, maxLines = Infinity) {
   return [
     cause && h('p', cause.message),
     cause?.logs && h('pre', shorten(cause.logs, maxLines).join('\n')),
     (since || next) && h('p.muted', since && ['Began ', ago(since), '. '], next && [`instar ${next}`, Date.parse(nextAt) > now() + SECOND && [' ', ago(nextAt)], '.']),
-    hint && h('p.muted', withCommands(hint)),
+    hint && h('p.muted', withCommands({ hint, remedies })),
   ];
 }
 

@@ -10,16 +10,13 @@ import { remedyButton } from './service/recovery.js';
 /** An incident shows this many services. The others are folded away with what else follows from it. */
 const FIRST_SERVICES = 6;
 
-/** The end of an effect's message, which the card has said already. */
-const REPEATED_CAUSE = /(: node \S+|, which) is (down|unreachable) since .*/;
-
 /**
- * Returns one effect for each service that customers miss, that waits for a decision, or that has lost writes.
+ * Returns one effect for each service that is down or calls one that is, that waits for a decision, or that has lost writes.
  * @param {object} incident
  */
 function urgentEffects({ effects, service }) {
   const ofOthers = Map.groupBy(effects.filter((effect) => effect.service !== service), (effect) => effect.service);
-  const isUrgent = ({ isMissed, code }) => isMissed || code === 'writes_lost';
+  const isUrgent = ({ isDown, code }) => isDown || ['callee_down', 'writes_lost'].includes(code);
   return [...ofOthers.values()].map((all) => all.find(remedyButton) ?? all.find(isUrgent)).filter(Boolean);
 }
 
@@ -28,13 +25,14 @@ function effectList(incident) {
   const urgent = urgentEffects(incident);
   const shown = urgent.slice(0, FIRST_SERVICES);
   const folded = incident.effects.filter((effect) => !shown.includes(effect));
-  const missed = urgent.filter(({ isMissed }) => isMissed).map(({ service }) => service);
+  const { missed, impaired } = incident;
+  const some = (names) => (names.length > FIRST_SERVICES ? count(names.length, 'service') : names.join(', '));
   const line = (effect, details) => h('li', { key: effect.message }, row(effect, details));
 
   return h('div.effects',
-    missed.length > 0 && h('h3', incident.isMissed ? 'Customers also miss ' : 'Customers miss ',
-      missed.length > FIRST_SERVICES ? count(missed.length, 'service') : missed.join(', ')),
-    shown.length > 0 && h('ul', shown.map((effect) => line({ ...effect, message: effect.message.replace(REPEATED_CAUSE, '') }))),
+    missed.length > 0 && h('h3', `Customers miss ${some(missed)}`),
+    impaired.length > 0 && h('h3', `Customers may get errors from ${some(impaired)}`),
+    shown.length > 0 && h('ul', shown.map((effect) => line({ ...effect, message: effect.brief ?? effect.message }))),
     folded.length > 0 && h('details', { open: incident.href === location.hash },
       h('summary', `${count(folded.length, 'more problem follows', 'more problems follow')} from this`),
       // The cause says when it began.

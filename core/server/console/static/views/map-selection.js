@@ -15,6 +15,7 @@ import { badge, muted, problem, withCommands } from '../ui/parts.js';
  * @typedef {object} Selection
  * @property {Content} panel Stands above the map.
  * @property {(row: Row) => Content} noteOf Stands beside the name of a service.
+ * @property {(row: Row) => 'selected' | 'caller' | 'callee' | 'both' | undefined} [endOf] Its part in the calls that are drawn.
  */
 
 /** Of more services that go on, the panel has only the number. Their rows say it. */
@@ -69,6 +70,11 @@ function ofService({ name, family, callers }, rows) {
       callers.includes(row.family) && badge(`calls ${family}`, 'info'),
       callees.includes(row.family) && badge(`called by ${family}`),
     ],
+    endOf(row) {
+      if (row.family === family) return callers.length + callees.length > 0 ? 'selected' : undefined;
+      if (callers.includes(row.family)) return callees.includes(row.family) ? 'both' : 'caller';
+      return callees.includes(row.family) ? 'callee' : undefined;
+    },
   };
 }
 
@@ -84,8 +90,18 @@ function whyNoForecast(node, losses) {
   if (!canCheckCluster()) return h('p', 'Only the roles admin and auditor may see what that would cost.');
   if (!losses) return h('p', 'Loading…');
 
-  const isLeaderless = losses.risks?.some(({ message }) => message === 'the cluster has no leader');
+  const isLeaderless = losses.risks?.some(({ code }) => code === 'no_leader');
   return isLeaderless ? h('p', 'That is unknown while the cluster has no leader.') : problem(losses.error);
+}
+
+/** @param {object} finding Its loss has data. */
+function lostWrites({ family, code, loss }) {
+  const what = {
+    recent: `up to ${loss.up_to && period(loss.up_to)}`,
+    unsaved: 'all that no backup has, unless the node of its volume returns',
+    unknown: ['loss_member', 'loss_majority'].includes(code) ? 'what no other member has' : 'all that no copy or backup has',
+  };
+  return [h('b', family), `: ${what[loss.data] ?? what.unknown}`];
 }
 
 /**
@@ -99,22 +115,10 @@ function ofNode(node, rows, losses) {
   const why = whyNoForecast(node, losses);
   if (why) return { panel: panel(title, path, why), noteOf: () => undefined };
 
-  const { pauses, others, waiting, goOn } = lossOf(node.name, losses.risks, rows);
-  const finding = ({ message, hint }) => [h('p', message), hint && h('p.muted', withCommands(hint))];
+  const { pauses, writes, others, waiting, goOn } = lossOf(node.name, losses.risks, rows);
+  const finding = (risk) => [h('p', risk.message), risk.hint && h('p.muted', withCommands(risk))];
   const calling = [...waiting].map(([caller, callees]) => `${caller} would run, but miss ${callees.join(', ')}`);
   const going = goOn.length > MAX_NAMES ? count(goOn.length, 'service') : goOn.join(', ');
-
-  // Without a number from the check, a volume here has no copy that could take over. The engine of an ensemble copies
-  // its own data, so instar cannot know what that loses.
-  const isConcerned = ({ family }) => [...pauses, ...others].some((one) => one.family === family);
-  const hasLastCopy = ({ family }) => pauses.some((pause) => pause.family === family && pause.isLastCopy);
-  const hasData = (row) => row.places.get(node.name)?.volumes.length || hasLastCopy(row);
-  const writes = rows.filter((row) => hasData(row) && isConcerned(row)).map(({ name, family }) => {
-    if (hasLastCopy({ family })) return [h('b', name), ': all that no backup has, unless the node of its volume returns'];
-    const lost = pauses.find((pause) => pause.family === family && pause.lost)?.lost;
-    if (lost) return [h('b', name), `: up to ${period(lost)}`];
-    return [h('b', name), name === family ? ': all that no copy or backup has' : `: what no other member of ${family} has`];
-  });
 
   function noteOf({ family }) {
     if (pauses.some((pause) => pause.family === family)) return badge('would pause', 'bad');
@@ -125,7 +129,7 @@ function ofNode(node, rows, losses) {
   return {
     panel: panel(title, path,
       part('Pauses', [...pauses.map(finding), ...calling], 'No service.'),
-      part('Lost writes', writes, 'None.'),
+      part('Lost writes', writes.map(lostWrites), 'None.'),
       part('Goes on', going ? [going] : [], 'No service.'),
       part('Also', others.map(finding))),
     noteOf,

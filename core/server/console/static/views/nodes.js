@@ -72,7 +72,7 @@ function lossTable({ risks, error }) {
     columns: [
       ['Node', (row) => h('b', row.node ?? 'all')],
       ['Severity', (row) => badge(row.severity)],
-      ['Consequence', (row) => [h('p', row.message), row.hint && h('p.muted', withCommands(row.hint))], 'wide'],
+      ['Consequence', (row) => [h('p', row.message), row.hint && h('p.muted', withCommands(row))], 'wide'],
     ],
   });
 }

@@ -1,13 +1,14 @@
-/** @file The overview: what needs a person, the map of the cluster, and the figures of all services. */
+/** @file The overview: what needs a person, and all services: as a map of the cluster, or as a table of their figures. */
 
 import { attempt, get, list, optional } from '../lib/api.js';
+import { h } from '../lib/dom.js';
 import { count, duration, NONE, number, percent, seconds } from '../lib/format.js';
 import { DAY, HOUR, MINUTE, now } from '../lib/time.js';
 import { findConcerns } from '../model/attention.js';
 import { placeServices } from '../model/placement.js';
 import { isRollingOut, rolloutID } from '../model/rollout.js';
 import { nodeState, serviceState } from '../model/states.js';
-import { filtered, select } from '../ui/form.js';
+import { filterBox, filtered, select } from '../ui/form.js';
 import { serviceBadge, serviceLink } from '../ui/objects.js';
 import { badge, button, callout, card, code, figures, heading, link, muted, problem } from '../ui/parts.js';
 import { bands } from '../ui/revisions.js';
@@ -40,23 +41,33 @@ export function overviewView(page) {
       get('status'), list('cluster/nodes'), optional(get('load')), optional(get('vulnerabilities')), attempt(map.load()),
     ]);
     const rollouts = await loadRollouts(status);
+    const picture = placed.error ? placed : { ...placed, rows: placeServices(status, nodes, placed) };
     return {
       status,
       nodes: nodes.filter((node) => nodeState(node) !== 'removed'),
-      concerns: findConcerns(status),
-      picture: placed.error ? placed : { ...placed, rows: placeServices(status, nodes, placed) },
+      concerns: findConcerns(status, picture.rows),
+      picture,
       services: joinServices(status, rollouts, measured, vulnerable),
       oldest: rollouts.reduce((time, rollout) => Math.min(time, Date.parse(rollout.started)), now()),
     };
   }
 
-  const render = ({ status, nodes, concerns, picture, services, oldest }) => [
-    heading('Overview', { about: `${status.leader ? `${status.leader} is the leader · ` : ''}instar ${status.version}` }),
-    attention(page, concerns),
-    problem(picture.error) ?? map.render(status, nodes, picture),
-    totals(services, nodes),
-    ensembleCard(services),
-    serviceCard(page, services, oldest),
+  function serviceList({ status, nodes, picture, services, oldest }) {
+    const isTable = page.query.view === 'table';
+    const tabs = button(isTable ? 'Show the map' : 'Show load and revisions', () => page.setQuery({ view: isTable ? undefined : 'table' }));
+    if (isTable || services.length === 0) return serviceCard(page, services, oldest, services.length > 0 && tabs);
+    if (picture.error) return [problem(picture.error), serviceCard(page, services, oldest)];
+
+    const byName = new Map(services.map((service) => [service.name, service]));
+    return map.render(status, nodes, picture, { tabs, findingsOf: (name) => findings(byName.get(name)) });
+  }
+
+  const render = (data) => [
+    heading('Overview', { about: `${data.status.leader ? `${data.status.leader} is the leader · ` : ''}instar ${data.status.version}` }),
+    attention(page, data.concerns, data.picture.volumes ?? []),
+    serviceList(data),
+    totals(data.services, data.nodes),
+    ensembleCard(data.services),
   ];
   return { title: 'Overview', polls: true, load, render };
 }
@@ -74,8 +85,21 @@ function joinServices(status, rollouts, measured, vulnerable) {
   });
 }
 
-function attention(page, concerns) {
-  if (concerns.length === 0) return callout('good', 'Nothing needs your attention.');
+/**
+ * What the overview says without a problem. A copy of a volume is no backup: it also has each mistake at once.
+ * @param {object[]} volumes VolumeViews.
+ */
+function calm(volumes) {
+  const unsaved = volumes.filter((view) => view.declared && !view.last_backup);
+  if (unsaved.length === 0) return callout('good', 'Nothing needs your attention.');
+
+  const names = unsaved.map(({ volume }) => `${volume.service}/${volume.name}`);
+  const which = names.length > FIRST_CONCERNS ? count(names.length, 'volume') : names.join(', ');
+  return callout('info', `All services work, but no backup has the data of ${which}.`, h('p', link('#/backups', 'Open the backups')));
+}
+
+function attention(page, concerns, volumes) {
+  if (concerns.length === 0) return calm(volumes);
   const shown = page.query.concerns ? concerns : concerns.slice(0, FIRST_CONCERNS);
   return card('Needs attention', concernList(shown),
     shown.length < concerns.length && button(`Show all ${concerns.length}`, () => page.setQuery({ concerns: 'all' })));
@@ -98,10 +122,10 @@ function findings({ name, violations, vulnerabilities, drifts }) {
     vulnerabilities && link(`#/vulnerabilities?service=${name}`, badge(count(vulnerabilities, 'vulnerability', 'vulnerabilities'), 'bad')),
     drifts?.length && badge('drift', 'warn'),
   ].filter(Boolean);
-  return all.length > 0 ? all.map((finding) => [finding, ' ']) : muted(NONE);
+  return all.length > 0 && all.map((finding) => [finding, ' ']);
 }
 
-function serviceCard(page, services, oldest) {
+function serviceCard(page, services, oldest, tabs) {
   const period = Object.hasOwn(PERIODS, page.query.period) ? page.query.period : 'day';
   const start = Math.max(oldest, now() - PERIODS[period]);
   const content = table({
@@ -117,9 +141,9 @@ function serviceCard(page, services, oldest) {
       ['Req/s', (row) => number(row.load.requests), 'number'],
       ['p99', (row) => seconds(row.load.latency), 'number'],
       ['CPU', (row) => number(row.load.cpu), 'number'],
-      ['Findings', findings],
+      ['Findings', (row) => findings(row) || muted(NONE)],
     ],
   });
   const onchange = (event) => page.setQuery({ period: event.target.value });
-  return card('Services', content, [page.query.q && muted(`Only those that match “${page.query.q}”`), select(PERIOD_LABELS, { 'aria-label': 'Period', value: period, onchange })]);
+  return card('Services', content, [select(PERIOD_LABELS, { 'aria-label': 'Period', value: period, onchange }), filterBox(page, 'Filter services'), tabs]);
 }

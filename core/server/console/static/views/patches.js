@@ -48,7 +48,7 @@ function change({ from, to, restart, note, rollout }) {
   return [
     from && h('p', name(from), to?.source && [' → ', name(to)]),
     restart && h('p', restart.join('; ')),
-    note && h('p.muted', withCommands(note)),
+    note && h('p.muted', withCommands({ hint: note })),
     rollout && link(`#/rollouts/${rollout}`, `Rollout ${rollout}`),
   ];
 }

@@ -20,7 +20,7 @@ function emptyStart({ service, name }) {
 }
 
 /** Chooses the newest data that is left, like the hints of the status. */
-async function planRecovery({ service, hint, caused_by: cause }) {
+async function planRecovery({ service, hint, remedies, caused_by: cause }) {
   const uses = (view) => view.volume.service === service || view.shared_with?.includes(service);
   const lost = (await list('volumes')).find((view) => uses(view) && view.declared && view.trouble);
   if (!lost && cause?.code === 'node_down') return planRemoval(cause.node); // it must run once, and has no data there
@@ -42,7 +42,7 @@ async function planRecovery({ service, hint, caused_by: cause }) {
   return {
     title: `Recover ${service}`,
     effect: 'No copy, snapshot or backup of its data can be used now. Try to start its node again.',
-    details: hint && h('p', withCommands(hint)),
+    details: hint && h('p', withCommands({ hint, remedies })),
   };
 }
 
