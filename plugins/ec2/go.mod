@@ -11,7 +11,7 @@ require (
 	github.com/aws/aws-sdk-go-v2/service/s3 v1.111.0
 	github.com/aws/aws-sdk-go-v2/service/sts v1.49.0
 	github.com/aws/smithy-go v1.28.1
-	github.com/instarhq/instar/sdk v0.0.0-20270105064106-ded45e42f3cb
+	github.com/instarhq/instar/sdk v0.0.0-20270105082652-6ac9f7f5838b
 	github.com/zclconf/go-cty v1.20.0
 )
 

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/distribution/reference v0.6.0
-	github.com/instarhq/instar/sdk v0.0.0-20270105064106-ded45e42f3cb
+	github.com/instarhq/instar/sdk v0.0.0-20270105082652-6ac9f7f5838b
 	github.com/opencontainers/go-digest v1.0.0
 	github.com/opencontainers/image-spec v1.1.1
 	github.com/zclconf/go-cty v1.20.0
