@@ -237,11 +237,11 @@ const (
 	FailureOutOfMemory FailureKind = "out_of_memory"
 )
 
-// At returns the failure with its place, for another object than the instance's status.
-func (f Failure) At(inst *Instance) *Failure {
-	f.Instance = inst.ID
-	f.Node = inst.Node
-	f.Message = inst.ID + " on " + inst.Node + ": " + f.Message
+// Locate returns a failure of the instance with its place, for another object than the instance's status.
+func (i *Instance) Locate(f Failure) *Failure {
+	f.Instance = i.ID
+	f.Node = i.Node
+	f.Message = i.ID + " on " + i.Node + ": " + f.Message
 	return &f
 }
 

@@ -14,6 +14,8 @@ type Notice struct {
 	Node     string    `json:"node,omitempty"`
 	Object   string    `json:"object"` // kind/id
 	By       string    `json:"by"`     // the record's principal
+	// Remedies are the commands in the Message of a problem; nil: none.
+	Remedies *Remedies `json:"remedies,omitempty"`
 }
 
 // Topic is what a Notice is about.

@@ -8,7 +8,7 @@ import (
 )
 
 // Risk is a problem: something that has broken, or may cause an outage.
-type Risk struct {
+type Risk struct { //nolint:recvcheck // WithHint completes a literal, which has no address
 	Code     ProblemCode `json:"code,omitempty"`
 	Severity Severity    `json:"severity"`
 	Node     string      `json:"node,omitempty"`

@@ -53,7 +53,7 @@ func (s *stage) testLargeCluster(t *testing.T) {
 		}
 	}))
 	for _, view := range []struct{ address, middle, last string }{
-		{"", "service-500", "service-999"}, {"instances", "instance-5000", "instance-9999"},
+		{"?view=table", "service-500", "service-999"}, {"instances", "instance-5000", "instance-9999"},
 	} {
 		p.visit(view.address)
 		p.await(`window.list = document.querySelector('.table.long')`)

@@ -198,7 +198,7 @@ func (s *stage) testWarmInstances(t *testing.T) {
 	s.applyShop(t, "wiki", route+"\nenv = { V = 2 }")
 
 	p := s.openView(t, "")
-	p.see("wiki healthy r1 warm r2")
+	p.see("wiki healthy 1 violation r1 warm r2")
 	p.visit("services/wiki")
 	p.see("1 of 1, and 1 warm", "warm for a rollback")
 	p.await(`document.querySelector('.heading').innerText.includes('Roll back')`)

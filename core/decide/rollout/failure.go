@@ -177,7 +177,7 @@ func (p *planner) servingFailure(revision int) *core.Failure {
 			return f
 		}
 		inst := &p.v.Instances[i]
-		return core.Failure{Message: "not healthy any more"}.At(&inst.Instance)
+		return inst.Locate(core.Failure{Message: "not healthy any more"})
 	}
 	return nil
 }
@@ -259,9 +259,9 @@ func (p *planner) uncreatedFailure(revision int) *core.Failure {
 		inst := &p.v.Instances[i]
 		switch {
 		case inst.Status.Fetch != nil:
-			return core.Failure{Message: "its artifact is still being fetched"}.At(&inst.Instance)
+			return inst.Locate(core.Failure{Message: "its artifact is still being fetched"})
 		case inst.Status.Phase == core.InstanceCreating && !inst.Waits:
-			return core.Failure{Message: "the driver " + inst.Driver + " has not created it yet"}.At(&inst.Instance)
+			return inst.Locate(core.Failure{Message: "the driver " + inst.Driver + " has not created it yet"})
 		}
 	}
 	return nil
@@ -285,13 +285,13 @@ func (p *planner) instanceFailure(i int) *core.Failure {
 	inst := &p.v.Instances[i]
 	switch f := inst.Status.Failure; {
 	case f != nil:
-		return f.At(&inst.Instance)
+		return inst.Locate(*f)
 	case inst.Status.Unhealthy != "":
-		return core.Failure{Message: inst.Status.Unhealthy, Logs: inst.Status.SlowStart.Lines()}.At(&inst.Instance)
+		return inst.Locate(core.Failure{Message: inst.Status.Unhealthy, Logs: inst.Status.SlowStart.Lines()})
 	case inst.Status.Phase.Over():
-		return core.Failure{Message: inst.Status.Phase.String()}.At(&inst.Instance)
+		return inst.Locate(core.Failure{Message: inst.Status.Phase.String()})
 	case p.v.node(&inst.Instance).State != NodeReady:
-		return core.Failure{Message: "the node is " + p.v.node(&inst.Instance).StateText}.At(&inst.Instance)
+		return inst.Locate(core.Failure{Message: "the node is " + p.v.node(&inst.Instance).StateText})
 	}
 	return nil
 }

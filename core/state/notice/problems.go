@@ -15,7 +15,8 @@ func (w *writer) describeProblem() {
 		if p.Hint != "" {
 			text += " (" + p.Hint + ")"
 		}
-		w.add(core.TopicProblem, p.Severity, core.Notice{Service: p.Service, Node: p.Node}, "%s", text)
+		about := core.Notice{Service: p.Service, Node: p.Node, Remedies: p.Remedies}
+		w.add(core.TopicProblem, p.Severity, about, "%s", text)
 	} else if old := oldObject[core.LastingProblem](w); old != nil {
 		w.add(core.TopicProblem, notable, core.Notice{Service: old.Service, Node: old.Node}, "resolved: %s", old.Message)
 	}

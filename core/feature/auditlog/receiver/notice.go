@@ -18,6 +18,7 @@ type Notice struct {
 func NewNotice(origin string, n core.Notice) Notice {
 	cluster, _, _ := strings.Cut(origin, "/")
 	n.Message = string(secretPatterns.Bytes([]byte(core.WithoutExcerpts(n.Message))))
+	n.Remedies = nil // their words are in the message, and only that is searched for secrets
 	return Notice{Cluster: cluster, Notice: n}
 }
 

@@ -38,7 +38,7 @@ export function eventsView(page) {
       columns: [
         ['Time', (row) => muted(dateTime(row.time))],
         ['Topic', (row) => [badge(row.topic, toneOf(row.severity)), spoken(row.severity)]],
-        ['Event', (row) => withCommands({ hint: row.message }), 'wide'],
+        ['Event', (row) => withCommands({ hint: row.message, remedies: row.remedies }), 'wide'],
         canAudit() && ['By', (row) => row.by],
         canAudit() && ['Record', (row) => recordLink(row.seq), 'number'],
       ],

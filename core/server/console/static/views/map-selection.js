@@ -15,7 +15,7 @@ import { badge, muted, problem, withCommands } from '../ui/parts.js';
  * @typedef {object} Selection
  * @property {Content} panel Stands above the map.
  * @property {(row: Row) => Content} noteOf Stands beside the name of a service.
- * @property {(row: Row) => 'selected' | 'caller' | 'callee' | 'both' | undefined} [endOf] Its part in the calls that are drawn.
+ * @property {(row: Row) => 'caller' | 'callee' | 'both' | undefined} [endOf] Its part in the calls that are drawn.
  */
 
 /** Of more services that go on, the panel has only the number. Their rows say it. */
@@ -71,9 +71,11 @@ function ofService({ name, family, callers }, rows) {
       callees.includes(row.family) && badge(`called by ${family}`),
     ],
     endOf(row) {
-      if (row.family === family) return callers.length + callees.length > 0 ? 'selected' : undefined;
-      if (callers.includes(row.family)) return callees.includes(row.family) ? 'both' : 'caller';
-      return callees.includes(row.family) ? 'callee' : undefined;
+      const isSelected = row.family === family;
+      const isCaller = isSelected ? callees.length > 0 : callers.includes(row.family);
+      const isCallee = isSelected ? callers.length > 0 : callees.includes(row.family);
+      if (isCaller) return isCallee ? 'both' : 'caller';
+      return isCallee ? 'callee' : undefined;
     },
   };
 }
