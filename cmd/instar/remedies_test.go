@@ -55,6 +55,8 @@ func sampleRemedy(t *testing.T, call *ast.CallExpr) core.Remedy {
 	for _, arg := range call.Args {
 		source := types.ExprString(arg)
 		switch literal, err := strconv.Unquote(source); {
+		case literal == "N":
+			words = append(words, "1")
 		case err == nil:
 			words = append(words, literal)
 		case len(words) == 0:
@@ -81,15 +83,26 @@ func TestTheClientAcceptsEveryRemedy(t *testing.T) {
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	refusal := func(remedy core.Remedy) string {
-		got := runLine(ended, append(strings.Fields(remedy.String())[1:], "-yes")...)
+		// These two need the machines that `cluster up` has saved, so they can only read their flags here.
+		last := "-yes"
+		if remedy.Command == "cluster configure" || remedy.Command == "cluster upgrade" {
+			last = "-h"
+		}
+
+		got := runLine(ended, append(strings.Fields(remedy.String())[1:], last)...)
 		if got.code == ui.ExitUsage {
 			return got.stderr
 		}
 		return ""
 	}
 
-	commands := allCommands()
+	commands, tried := allCommands(), map[string]bool{}
 	for place, remedy := range remedies {
+		if tried[remedy.String()] {
+			continue
+		}
+		tried[remedy.String()] = true
+
 		if commands[remedy.Command] == nil {
 			t.Errorf("%s: the client has no command %q", place, remedy.Command)
 		} else if why := refusal(remedy); why != "" {

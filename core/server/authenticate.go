@@ -85,7 +85,8 @@ func (s *server) certificate(leaf *x509.Certificate) (identity.Caller, error) {
 	stored, known := state.Tokens.Get(s.State.View(), id)
 	if !known || stored.Secret != "" {
 		return anonymous, core.Errorf(core.CodeDenied, "the client certificate has been revoked").
-			WithHint("an administrator can issue another one: %s", core.Command("token create", "NAME", "-certificate"))
+			WithHint("an administrator can issue another one: %s",
+				core.Command("token create", "NAME", "-role", "ROLE", "-certificate"))
 	}
 	return s.callerOf(stored, "client certificate")
 }
@@ -93,9 +94,10 @@ func (s *server) certificate(leaf *x509.Certificate) (identity.Caller, error) {
 // callerOf returns the caller of a Token object, unless the token has expired.
 func (s *server) callerOf(t core.Token, what string) (identity.Caller, error) {
 	if !t.Expires.IsZero() && !s.Now().Before(t.Expires) {
-		hint := "an administrator can issue another one: instar token create NAME"
+		hint := core.Hintf("an administrator can issue another one: %s",
+			core.Command("token create", "NAME", "-role", string(t.Role)))
 		if strings.HasPrefix(t.Principal, sso.Prefix) {
-			hint = "sign in again: instar login -sso ADDRESS"
+			hint = core.Hintf("sign in again: %s", core.Command("login", "-sso", "ADDRESS"))
 		}
 		return identity.Caller{Principal: identity.Anonymous}, core.Errorf(core.CodeDenied, "the %s of %s expired on %s",
 			what, t.Principal, t.Expires.Format(time.RFC3339)).WithHint("%s", hint)

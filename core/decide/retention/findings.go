@@ -62,7 +62,7 @@ func Judge(r *core.BackupRepository, now time.Time) (all []Finding) {
 		core.Hintf("the next scheduled backup tries again, or: %s", core.Command("backup check")))
 	addFailure(core.BackupPrune, core.SeverityWarning, "old backups cannot be deleted", "old backups cannot be deleted",
 		core.Hintf("the next scheduled backup tries again; if the store forbids deleting, use `%s`",
-			core.Command("backup init", "-append-only")))
+			core.Command("backup init", "ADDRESS", "-append-only")))
 	return append(all, judgeDates(r, now)...)
 }
 
