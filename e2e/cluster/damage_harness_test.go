@@ -34,6 +34,7 @@ type ledgerSite struct {
 	at       int    // index of the node that is damaged
 	rows     string // that db has acknowledged
 	snapshot string // a snapshot file that the operator has; empty: none
+	moved    string // the last advised mv that was typed
 }
 
 // The volume of db is on n1, or it has a copy and is on any node.
@@ -194,6 +195,14 @@ func (s *ledgerSite) follow(at int, hint string) (hasTyped bool) {
 			command += " " + s.snapshot
 		}
 
+		// The status repeats its advice until the node has noticed that the file is gone.
+		if command == s.moved {
+			continue
+		}
+		if strings.HasPrefix(command, "mv ") {
+			s.moved = command
+		}
+
 		s.Log("$", command)
 		s.must(at, command)
 		hasTyped = true
@@ -209,6 +218,7 @@ func (s *ledgerSite) heal() {
 	s.Helper()
 	at := s.at
 	n, mustApply := s.nodes[at], false
+	s.moved = ""
 	_ = n.StartAgain(s.Context()) // its log says why it has ended
 
 	harness.FailOn(s.T, waittest.Poll(s.Context(), harness.Patience/5, "the site is well", func() error {

@@ -154,6 +154,7 @@ var outerRules = []Rule{
 			"core/platform/restic", "core/platform/backupindex",
 			// driver install and remove work on the local machine, with or without a daemon.
 			"core/platform/driverhost/lockfile", "core/platform/driverhost/description", "core/daemon/nodeconfig",
+			"core/platform/aside", // it only spells the commands of hints
 			"core/platform/identity", "core/platform/identity/sso", "core/platform/nodesettings",
 			"core/platform/scrub", "core/platform/outbound",
 			// driver new writes the .proto files, and driver verify runs the conformance suites.

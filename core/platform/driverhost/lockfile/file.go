@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/aside"
 )
 
 // Paths of a node's drivers in its data directory.
@@ -206,7 +207,8 @@ func (f *File) Read() (Content, error) {
 	default:
 		if err := json.Unmarshal(data, &content); err != nil {
 			return content, core.Errorf(core.CodeCorrupt, "lock file: %s is damaged: %w", f.path, err).
-				WithHint("restore %s, or lock the drivers afresh", f.path)
+				WithHint("restore the file, or run `mv %s %s`, which forgets the accepted drivers: instard then treats "+
+					"each one as new", aside.Quote(f.path), aside.Quote(f.path+".damaged"))
 		}
 	}
 	if content.Format != core.Format {
