@@ -31,6 +31,7 @@ type member struct {
 	raft        *mesh.Layer
 	propose     *mesh.Layer
 	forwarder   *forward.Client
+	transport   raft.Transport
 
 	setup    *setup
 	begins   string     // what the node starts with; empty: it waits for a command
@@ -123,7 +124,8 @@ func (m *member) resolve(node string) (string, bool) {
 func (m *member) store(config *raftstore.Config) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	config.Transport = raftstore.NewTransport(raftLayer{m.raft}, config.Logger)
+	m.transport = raftstore.NewTransport(raftLayer{m.raft}, config.Logger)
+	config.Transport = m.transport
 	m.forwarder = forward.NewClient(func(ctx context.Context, to forward.Peer) (net.Conn, error) {
 		return m.propose.DialContext(ctx, to.Node)
 	}, config.Logger)
@@ -175,7 +177,18 @@ func acceptAll(ctx context.Context, layer *mesh.Layer, server *forward.Server) e
 	}
 }
 
-func (m *member) close() error { return m.mesh.Close() }
+func (m *member) close() error {
+	m.mu.Lock()
+	transport, isOpened := m.transport.(raft.WithClose)
+	m.mu.Unlock()
+
+	// A store that was refused has not closed its transport. That would log an error about the closed mesh, and so hide
+	// the advice in the last line of the log.
+	if isOpened {
+		_ = transport.Close() // it always returns nil, also the second time
+	}
+	return m.mesh.Close()
+}
 
 func (m *member) wait(what string) {
 	m.mu.Lock()
