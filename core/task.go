@@ -179,7 +179,7 @@ func (r *TaskRun) Declare(t *TaskSpec) {
 	r.Command, r.Timeout, r.Retries, r.On = t.Command, t.Timeout, t.Retries, t.On
 }
 
-// WaitFor says why the run has not started; with an empty text, it no longer waits.
+// WaitFor says why the run has not started; an empty text ends the wait.
 func (r *TaskRun) WaitFor(kind WaitKind, text string) {
 	r.Waiting, r.Awaits = text, kind
 	if text == "" {

@@ -24,7 +24,7 @@ func WasUndoneBy(r, failed *core.Rollout) bool {
 	return isTogether && hasFailedByItself(failed)
 }
 
-// hasFailedByItself reports whether nobody has asked for the end of a failed rollout.
+// hasFailedByItself reports whether a failed rollout has ended without the request of an operator.
 func hasFailedByItself(r *core.Rollout) bool {
 	abort := r.EffectiveAbort()
 	if abort == nil {

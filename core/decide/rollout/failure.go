@@ -148,7 +148,7 @@ func (p *planner) rollbackCause(r *core.Rollout) *core.Failure {
 func abortFor(r *core.Rollout, why *core.Failure) {
 	r.Failure = why
 
-	// why may only repeat a request for the abort, whose cause stays.
+	// If an abort was requested before, the failure only repeats that request, so its cause stays.
 	if r.AbortAsked == "" {
 		r.AskAbort(core.RolloutAbort{Cause: core.AbortedByFailure}, why.Message)
 	}

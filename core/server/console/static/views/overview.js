@@ -64,7 +64,7 @@ export function overviewView(page) {
 
   const render = (data) => [
     heading('Overview', { about: `${data.status.leader ? `${data.status.leader} is the leader · ` : ''}instar ${data.status.version}` }),
-    attention(page, data.concerns, data.picture.volumes ?? []),
+    attention(page, data.concerns, data.picture.volumes),
     serviceList(data),
     totals(data.services, data.nodes),
     ensembleCard(data.services),
@@ -87,15 +87,17 @@ function joinServices(status, rollouts, measured, vulnerable) {
 
 /**
  * What the overview says without a problem. A copy of a volume is no backup: it also has each mistake at once.
- * @param {object[]} volumes VolumeViews.
+ * @param {object[]} [volumes] VolumeViews. If they could not be read, it is unknown whether all is well.
  */
 function calm(volumes) {
+  if (!volumes) return undefined;
+
   const unsaved = volumes.filter((view) => view.declared && !view.last_backup);
   if (unsaved.length === 0) return callout('good', 'Nothing needs your attention.');
 
   const names = unsaved.map(({ volume }) => `${volume.service}/${volume.name}`);
   const which = names.length > FIRST_CONCERNS ? count(names.length, 'volume') : names.join(', ');
-  return callout('info', `All services work, but no backup has the data of ${which}.`, h('p', link('#/backups', 'Open the backups')));
+  return callout('info', `The status has no problem, but no backup has the data of ${which}.`, h('p', link('#/backups', 'Open the backups')));
 }
 
 function attention(page, concerns, volumes) {
