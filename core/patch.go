@@ -27,15 +27,29 @@ type PatchSpec struct {
 	MaxAge Duration `json:"max_age,omitempty"`
 	// Derive lets a patch upgrade the vulnerable packages itself if the source has nothing better. Since LevelKeeping.
 	Derive bool `json:"derive,omitempty"`
+	// Updates makes the leader look for newer artifacts, also without a vulnerability. MinAge is how long they wait
+	// before instar releases them; nil: DefaultMinAge. Since LevelOutcomes.
+	Updates UpdateMode `json:"updates,omitempty"`
+	MinAge  *Duration  `json:"min_age,omitempty"`
 }
 
 // AgeText is MaxAge for people: "14 days", "36h".
-func (s *PatchSpec) AgeText() string {
+func (s *PatchSpec) AgeText() string { return ageText(s.MaxAge.Std()) }
+
+// WaitText is Wait for people.
+func (s *PatchSpec) WaitText() string { return ageText(s.Wait()) }
+
+func ageText(d time.Duration) string {
 	const day = 24 * time.Hour
-	if d := s.MaxAge.Std(); d >= 2*day && d%day == 0 {
+	switch {
+	case d >= 2*day && d%day == 0:
 		return fmt.Sprintf("%d days", d/day)
+	case d > 0 && d%time.Hour == 0:
+		return strings.TrimSuffix(d.String(), "0m0s")
+	case d > 0 && d%time.Minute == 0:
+		return strings.TrimSuffix(d.String(), "0s")
 	}
-	return strings.TrimSuffix(strings.TrimSuffix(s.MaxAge.String(), "0s"), "0m")
+	return d.String()
 }
 
 // Patching is how a service is patched, and what that has made of it.
@@ -48,6 +62,9 @@ type Patching struct {
 	Reader SourceReader `json:"reader,omitzero"`
 	// Patched is set when a patch has followed newer versions.
 	Patched *Patched `json:"patched,omitempty"`
+	// Newer and Unchecked are what the leader has learnt from the source, if Spec has Updates.
+	Newer     *NewerArtifact `json:"newer,omitempty"`
+	Unchecked *SourceFailure `json:"unchecked,omitempty"`
 }
 
 // SourceReader describes the rights for reading the source of an artifact.
@@ -63,6 +80,9 @@ type SourceReader struct {
 type Patched struct {
 	Declared string `json:"declared"` // the source in the declaration
 	Source   string `json:"source"`   // the one in its place
+	// Previous is the source that was in its place before Source. It counts again after a rollback from Source.
+	// Older members ignore it.
+	Previous string `json:"previous,omitempty"`
 }
 
 // Patch replaces vulnerable artifacts of services by newer ones: each replacement is scanned first, then they are

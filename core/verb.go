@@ -26,6 +26,7 @@ const (
 	VerbServiceDelete        Verb = "service.delete" // an operator's command
 	VerbServiceMaintenance   Verb = "service.maintenance"
 	VerbServicePatch         Verb = "service.patch"
+	VerbServicePatchObserve  Verb = "service.patch.observe"
 	VerbServiceRebalance     Verb = "service.rebalance"
 	VerbServiceRemove        Verb = "service.remove" // its instances and routes are gone
 	VerbServiceRestart       Verb = "service.restart"

@@ -49,7 +49,7 @@ func pinArtifacts(ctx context.Context, a *attempt) error {
 	a.warnings = map[string][]string{}
 	for i := range a.Set.Services {
 		d := &a.Set.Services[i]
-		keepPatched(a.r, d)
+		planning.KeepPatched(a.r, d)
 		if d.Spec.Artifact.Source == "" || d.Upload != nil {
 			continue // the driver needs no artifact, or pinUploads pins it
 		}
@@ -69,6 +69,7 @@ func pinArtifacts(ctx context.Context, a *attempt) error {
 			known[key] = planning.PinnedArtifact{Artifact: pinned, Warnings: warned()}
 		}
 		d.Spec.Artifact, a.warnings[d.Name] = known[key].Artifact, known[key].Warnings
+		a.warnings[d.Name] = slices.Concat(a.warnings[d.Name], planning.KeepRunning(a.r, d, a.engine.now()))
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/patch"
+	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -17,6 +18,7 @@ func keepDerived(_ context.Context, a *attempt) error {
 	}
 	for i := range a.Set.Services {
 		d := &a.Set.Services[i]
+		planning.KeepRunning(a.r, d, a.engine.now()) // again, because an update may have begun meanwhile
 		d.Spec.Artifact = state.DerivedOrDeclared(a.r, d)
 	}
 	return nil

@@ -142,7 +142,7 @@ func (e *Engine) planService(r state.Reader, declared *core.Declared) (core.Serv
 		sp.Volumes = planning.DescribeVolumes(r, &d)
 		sp.Certificates = describeMissingCertificates(r, &d.Spec)
 	}
-	if p, kept := PatchedVersion(r, d.Name); kept && p.Source == d.Spec.Artifact.Source {
+	if p, kept := state.PatchedVersion(r, d.Name); kept && p.Source == d.Spec.Artifact.Source {
 		sp.Warnings = append(sp.Warnings, fmt.Sprintf("it was patched and keeps %s instead of %s", p.Source, p.Declared))
 	}
 	sp.Warnings = slices.Concat(sp.Warnings, warnOfDerived(r, &d), planning.WarnOfBlocks(&d, e.now()))

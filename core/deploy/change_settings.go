@@ -117,23 +117,3 @@ func putPatching(tx *state.Tx, service string, spec *core.PatchSpec, now time.Ti
 		state.Patchings.Put(tx, service, is)
 	}
 }
-
-// keepPatched replaces the declared version of an artifact by the one from a patch, while the declaration is the same
-// as before the patch. So applying it again does not undo the patch. A changed declaration or a rollback does.
-func keepPatched(r state.Reader, d *core.Declared) {
-	if p, kept := PatchedVersion(r, d.Name); kept && d.Spec.Artifact.Source == p.Declared &&
-		d.Spec.Artifact.Checksum == "" && !d.NoPatch && (d.Patch == nil || d.Patch.Follow != "") {
-		d.Spec.Artifact.Source = p.Source
-	}
-}
-
-// PatchedVersion returns the version that replaces the declared one of a service.
-func PatchedVersion(r state.Reader, service string) (core.Patched, bool) {
-	p, _ := state.Patchings.Get(r, service)
-	svc, _ := state.Services.Get(r, service)
-	if p.Patched == nil {
-		return core.Patched{}, false
-	}
-	rev, _ := state.Revisions.Get(r, core.RevisionID(service, svc.Revision))
-	return *p.Patched, rev.Spec.Artifact.Source == p.Patched.Source
-}

@@ -311,13 +311,19 @@ func (x *exporter) tasks() {
 }
 
 func (x *exporter) patch(p *core.PatchSpec) {
-	if p == nil || p.MaxAge != 0 && p.Follow == "" && p.Auto == "" && !p.Derive && len(p.Windows) == 0 {
+	if p == nil {
+		return
+	}
+	isEmpty := p.Follow == "" && p.Auto == "" && !p.Derive && p.Updates == "" && len(p.Windows) == 0
+	if isEmpty && p.MaxAge != 0 { // max_age is in the rollout block
 		return
 	}
 	x.block("patch", "", func() {
 		x.text("follow", p.Follow, "")
 		x.text("auto", string(p.Auto), "")
 		x.flag("derive", p.Derive)
+		x.text("updates", string(p.Updates), "")
+		x.duration("min_age", core.Duration(p.Wait()), core.DefaultMinAge)
 		for _, w := range p.Windows {
 			x.block("window", w.Name, func() { x.period(w.From, w.To, w.Zone) })
 		}

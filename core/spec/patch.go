@@ -16,8 +16,10 @@ import (
 )
 
 var patchSchema = &hcl.BodySchema{
-	Attributes: []hcl.AttributeSchema{{Name: "follow"}, {Name: "auto"}, {Name: "derive"}},
-	Blocks:     []hcl.BlockHeaderSchema{{Type: "window", LabelNames: []string{"name"}}},
+	Attributes: []hcl.AttributeSchema{
+		{Name: "follow"}, {Name: "auto"}, {Name: "derive"}, {Name: "updates"}, {Name: "min_age"},
+	},
+	Blocks: []hcl.BlockHeaderSchema{{Type: "window", LabelNames: []string{"name"}}},
 }
 
 // Bounds of max_age.
@@ -31,6 +33,8 @@ var autoSeverities = []string{
 	string(core.AdvisoryCritical), string(core.AdvisoryHigh), string(core.AdvisoryMedium), string(core.AdvisoryLow),
 }
 
+var updateModes = []string{string(core.UpdatesAnnounce), string(core.UpdatesRelease)}
+
 // patch reads the patch block, and max_age of the rollout block: both belong to the service and not to its revisions.
 func (s *serviceDecoder) patch(d *core.Declared) {
 	spec := core.PatchSpec{MaxAge: s.maxAge}
@@ -43,6 +47,10 @@ func (s *serviceDecoder) patch(d *core.Declared) {
 		f := s.read(block, patchSchema, s.at("patch")...)
 		spec.Follow, spec.Auto = f.text("follow", ""), core.AdvisorySeverity(f.text("auto", ""))
 		spec.Windows, spec.Derive = f.windows(), f.flag("derive")
+		spec.Updates = core.UpdateMode(f.text("updates", ""))
+		if f.given("min_age") {
+			spec.MinAge = new(f.duration("min_age", core.DefaultMinAge, true))
+		}
 	}
 	d.Patch = &spec
 }
@@ -76,6 +84,10 @@ func normalPatch(declared *core.PatchSpec) *core.PatchSpec {
 	s.Follow, s.Auto = strings.ToLower(withoutSpaces(s.Follow)),
 		core.AdvisorySeverity(strings.ToLower(strings.TrimSpace(string(s.Auto))))
 	s.Windows = normalWindows(s.Windows)
+	s.Updates = core.UpdateMode(strings.ToLower(strings.TrimSpace(string(s.Updates))))
+	if s.Updates != "" && s.Wait() == core.DefaultMinAge {
+		s.MinAge = nil
+	}
 	return &s
 }
 
@@ -88,6 +100,7 @@ func (s *serviceChecker) patch(d *core.Declared) {
 		s.fault("Contradiction", "patch and no_patch exclude each other.", "patch")
 	}
 	s.follow(p.Follow)
+	s.updates(p)
 	if p.Auto != "" && !slices.Contains(autoSeverities, string(p.Auto)) {
 		s.fault("Unknown severity",
 			fmt.Sprintf("auto is the lowest severity that is patched automatically: one of %s, not %q.%s",
@@ -110,6 +123,34 @@ func (s *serviceChecker) patch(d *core.Declared) {
 	}
 	if p.MaxAge != 0 {
 		s.duration("max_age", p.MaxAge, minMaxAge, maxMaxAge, "rollout", "max_age")
+	}
+}
+
+// updates checks the attributes updates and min_age.
+func (s *serviceChecker) updates(p *core.PatchSpec) {
+	if p.Updates == "" {
+		if p.MinAge != nil {
+			s.fault("No updates", `min_age needs updates = "release" or "announce".`, "patch", "min_age")
+		}
+		return
+	}
+	if !slices.Contains(updateModes, string(p.Updates)) {
+		s.fault("Invalid value", fmt.Sprintf(`updates must be "announce" or "release", not %q.%s`,
+			p.Updates, suggest(string(p.Updates), updateModes)), "patch", "updates")
+	}
+	s.duration("min_age", core.Duration(p.Wait()), 0, maxMaxAge, "patch", "min_age")
+	if p.Updates != core.UpdatesRelease {
+		return
+	}
+
+	// A volume that cannot have snapshots is no mistake in the file. The plan warns, and updates are only announced.
+	for _, v := range s.spec.Volumes {
+		canHaveSnapshots := v.Source == "" && v.From == "" && !v.Shared
+		if canHaveSnapshots && !v.ReadOnly && !v.Snapshot {
+			s.fault("No snapshot before updates",
+				fmt.Sprintf(`updates = "release" needs snapshot = true in volume %q. A newer version may convert the data, `+
+					"and a rollback does not undo that.", v.Name), "patch", "updates")
+		}
 	}
 }
 
@@ -149,6 +190,10 @@ func flattenPatch(s *core.PatchSpec) []leaf {
 	f.word("patch.auto", string(s.Auto))
 	if s.Derive {
 		f.word("patch.derive", "true")
+	}
+	if s.Updates != "" {
+		f.word("patch.updates", string(s.Updates))
+		f.add("patch.min_age", core.Duration(s.Wait()).String())
 	}
 	for _, w := range s.Windows {
 		f.add("patch.window"+step(w.Name), fmt.Sprintf("%s to %s %s", w.From, w.To, w.Zone))

@@ -24,8 +24,8 @@ func DesiredService(r Reader, service string) (core.Declared, bool) {
 	revision, exists := Revisions.Get(r, core.RevisionID(service, svc.Revision))
 	d := core.Declared{Name: service, Count: svc.Count, Spec: revision.Spec, IgnoreErrors: svc.IgnoreErrors}
 	d.Scale, d.Patch = SettingsOf(r, service)
-	if p, _ := Patchings.Get(r, service); p.Patched != nil && p.Patched.Source == d.Spec.Artifact.Source {
-		d.Spec.Artifact.Source = p.Patched.Declared
+	if patched, kept := PatchedVersion(r, service); kept {
+		d.Spec.Artifact.Source = patched.Declared
 	}
 	return d, exists && !svc.Deleting
 }

@@ -40,6 +40,8 @@ func Limits(spec *core.PatchSpec, artifact core.Artifact) []string {
 		return []string{"automatic patches can only upgrade the system packages of an image: " + why}
 	case spec.Auto != "":
 		return []string{"it is NOT patched automatically: " + why + ". Apply each fix yourself"}
+	case spec.Updates != "":
+		return []string{"it gets NO updates: " + why}
 	case spec.Follow != "":
 		return []string{"it follows no versions: " + why}
 	}

@@ -36,8 +36,8 @@ func ActivePolicies(r state.Reader) []core.Policy {
 	return out
 }
 
-// currentSet returns the number of the newest policy set; 0: there never was a policy.
-func currentSet(r state.Reader) int {
+// CurrentSet returns the number of the newest policy set; 0: there never was a policy.
+func CurrentSet(r state.Reader) int {
 	newest := 0
 	for _, s := range state.PolicySets.All(r) {
 		newest = max(newest, s.Number)
@@ -48,7 +48,7 @@ func currentSet(r state.Reader) int {
 // MarkChanged belongs into every transaction that changes the policies or exceptions in force. Transactions that were
 // evaluated before and are not committed yet then fail with a conflict, and are evaluated again.
 func MarkChanged(tx *state.Tx, now time.Time) {
-	next := currentSet(tx) + 1
+	next := CurrentSet(tx) + 1
 	state.PolicySets.Put(tx, core.PolicySetID(next), core.PolicySet{
 		Format: core.Format, Number: next, Since: now.UTC().Round(0),
 	})
@@ -58,7 +58,7 @@ func MarkChanged(tx *state.Tx, now time.Time) {
 // RequireUnchanged makes a transaction fail with a conflict if policies or exceptions change before it is committed.
 func RequireUnchanged(tx *state.Tx) {
 	if state.CheckLevel(tx, "a policy", core.LevelPolicies) == nil {
-		state.PolicySets.RequireAbsent(tx, core.PolicySetID(currentSet(tx)+1))
+		state.PolicySets.RequireAbsent(tx, core.PolicySetID(CurrentSet(tx)+1))
 	}
 }
 

@@ -11,5 +11,6 @@ import (
 
 // WarnOfBlocks returns what the blocks patch and scale of a service declare, and will not do.
 func WarnOfBlocks(d *core.Declared, now time.Time) []string {
-	return slices.Concat(patch.Limits(d.Patch, d.Spec.Artifact), scale.Contradictions(d.Scale, now))
+	return slices.Concat(
+		patch.Limits(d.Patch, d.Spec.Artifact), patch.UpdateLimits(d.Patch, &d.Spec), scale.Contradictions(d.Scale, now))
 }

@@ -110,24 +110,44 @@ func (f *Feature) renew(ctx context.Context, service, reason string) (bool, erro
 
 	p, _ := state.Patchings.Get(view, service)
 	next, err := f.newer(asReader(ctx, p.Reader), &rev, p.Spec.Follow)
-	if err != nil || next.Digest == rev.Spec.Artifact.Digest || wasTakenBack(view, service, next.Digest, f.Now()) {
+	if err != nil || next.Digest == rev.Spec.Artifact.Digest {
 		return false, err
 	}
-	if is := planning.Contents(view, &rev, next, f.Now()); is.Assessed { // without a scan, nothing speaks against it
-		was := planning.Contents(view, &rev, rev.Spec.Artifact, f.Now())
+	if planning.WasTakenBack(view, service, next.Digest, f.Now()) || !mayRenewWith(view, &p, next, f.Now()) {
+		return false, nil
+	}
+	err = f.release(ctx, &rev, next, reason)
+	return err == nil, err
+}
+
+// mayRenewWith reports whether the updates of a service allow max_age to release an artifact.
+func mayRenewWith(r state.Reader, p *core.Patching, next core.Artifact, now time.Time) bool {
+	if p.Spec.Updates == "" || p.Spec.Wait() == 0 {
+		return true
+	}
+	newer, _ := state.NewerOf(r, p)
+	return newer != nil && newer.Artifact.Digest == next.Digest && patch.HasWaited(&p.Spec, newer, now)
+}
+
+// release rolls out a newer artifact in the place of a revision's, unless a scan has found it more vulnerable.
+func (f *Feature) release(ctx context.Context, rev *core.Revision, next core.Artifact, reason string) error {
+	view := f.State.View()
+	if is := planning.Contents(view, rev, next, f.Now()); is.Assessed { // without a scan, nothing speaks against it
+		was := planning.Contents(view, rev, rev.Spec.Artifact, f.Now())
 		if _, refusal := patch.Compare(&was, &is, ""); refusal != "" && len(is.Open) > len(was.Open) {
-			return false, core.Errorf(core.CodeConflict, "%s", refusal)
+			return core.Errorf(core.CodeConflict, "%s", refusal)
 		}
 	}
+
 	meta := core.VerbServicePatch.By(patch.Principal, reason)
-	found := f.signaturesOf(ctx, &rev, next)
-	_, err = f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
-		if _, err := f.replaceArtifact(ctx, tx, meta, &rev, next, found); err != nil {
+	found := f.signaturesOf(ctx, rev, next)
+	_, err := f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
+		if _, err := f.replaceArtifact(ctx, tx, meta, rev, next, found); err != nil {
 			return err
 		}
-		return f.renewOthers(ctx, tx, meta, &rev, next, found)
+		return f.renewOthers(ctx, tx, meta, rev, next, found)
 	})
-	return err == nil, err
+	return err
 }
 
 // Repave replaces the instances of a service that are older than its max_age, a few at a time. Each serves until its

@@ -47,6 +47,15 @@ func servingRevision(r state.Reader, service string) (core.Revision, error) {
 // newer pins the replacement for a revision's artifact: the latest version that the rule allows, or the current content
 // of the same source.
 func (f *Feature) newer(ctx context.Context, rev *core.Revision, follow string) (core.Artifact, error) {
+	pinned, err := f.askSource(ctx, rev, follow)
+	if err != nil {
+		return pinned, err
+	}
+	return pinned, f.checkVolumes(ctx, rev, pinned)
+}
+
+// askSource is the part of newer whose answer is the same for all services with one source.
+func (f *Feature) askSource(ctx context.Context, rev *core.Revision, follow string) (core.Artifact, error) {
 	artifact := rev.Spec.Artifact.Origin()
 	if lack := patch.CheckSource(artifact); lack != nil {
 		return artifact, lack
@@ -67,10 +76,14 @@ func (f *Feature) newer(ctx context.Context, rev *core.Revision, follow string) 
 		return pinned, core.Errorf(core.CodeInternal, "driver %s pinned artifact %q without a digest",
 			rev.Spec.Compute.Driver, artifact.Source)
 	}
+	return pinned, nil
+}
 
+// checkVolumes refuses an artifact that keeps its data at another path than the volumes of a revision.
+func (f *Feature) checkVolumes(ctx context.Context, rev *core.Revision, artifact core.Artifact) error {
 	next := core.Declared{Name: rev.Service, Spec: rev.Spec}
-	next.Spec.Artifact = pinned
-	return pinned, f.Engine.CheckMovedVolume(ctx, &next)
+	next.Spec.Artifact = artifact
+	return f.Engine.CheckMovedVolume(ctx, &next)
 }
 
 // newestVersion returns the source of the newest version that a rule allows.
@@ -106,7 +119,7 @@ func (f *Feature) replaceArtifact(
 	svc, _ := state.Services.Get(tx, rev.Service)
 	declared := core.Declared{Name: rev.Service, Count: svc.Count, KeepCount: true, Spec: now.Spec}
 	declared.Spec.Artifact = next
-	was, kept := deploy.PatchedVersion(tx, rev.Service)
+	was, kept := state.PatchedVersion(tx, rev.Service)
 	set := core.Set{Services: []core.Declared{declared}}
 	change := deploy.Change{Meta: meta, Set: set, Reason: meta.Reason, Derived: true, Signatures: found}
 	if meta.Verb == string(core.VerbServicePatch) { // a patch has a verb of its own
@@ -126,44 +139,11 @@ func (f *Feature) replaceArtifact(
 	if p, is := state.Patchings.Get(tx, rev.Service); is && next.Source != now.Spec.Artifact.Source {
 		p.Patched = &core.Patched{Declared: now.Spec.Artifact.Source, Source: next.Source}
 		if kept {
-			p.Patched.Declared = was.Declared
+			p.Patched.Declared, p.Patched.Previous = was.Declared, was.Source
 		}
 		state.Patchings.Put(tx, rev.Service, p)
 	}
 	return rollouts[0], nil
-}
-
-// wasTakenBack reports whether automatic patches must leave an artifact alone, because a service has had it and has
-// gone back. What has failed on one member of an ensemble must not reach the next.
-func wasTakenBack(r state.Reader, service string, digest core.Digest, now time.Time) bool {
-	return slices.ContainsFunc(append(state.EnsembleOf(r, service).Members(), service), func(name string) bool {
-		if hasFailed(r, name, digest) {
-			return true
-		}
-
-		outages := outagesOf(r, name, digest)
-		if len(outages) == 0 {
-			return hasReturnedFrom(r, name, digest)
-		}
-		return len(outages) > patch.Retries || now.Before(outages[0].EndedAt.Add(patch.RetryAfter))
-	})
-}
-
-// outagesOf returns the latest rollouts of an artifact, newest first, as far as each has met an outage.
-func outagesOf(r state.Reader, service string, digest core.Digest) []core.Rollout {
-	var tries []core.Rollout
-	for _, rollout := range state.Rollouts.By(r, state.ByService, service) {
-		rev, _ := state.Revisions.Get(r, core.RevisionID(service, rollout.To))
-		if rev.Spec.Artifact.Digest == digest {
-			tries = append(tries, rollout)
-		}
-	}
-
-	slices.SortFunc(tries, func(a, b core.Rollout) int { return b.Number - a.Number })
-	if other := slices.IndexFunc(tries, func(try core.Rollout) bool { return !try.HasMetOutage() }); other >= 0 {
-		return tries[:other]
-	}
-	return tries
 }
 
 // dueRetry returns the id of a service's newest rollout if that has met an outage, and may be repeated now.
@@ -174,46 +154,4 @@ func dueRetry(r state.Reader, service string, now time.Time) string {
 		return ""
 	}
 	return newest.ID()
-}
-
-// hasReturnedFrom reports whether a service has got an artifact after its current one. It then has returned to the
-// current one, in whichever way: a rollback, an abort, a checkpoint, or an apply of the earlier declaration.
-func hasReturnedFrom(r state.Reader, service string, digest core.Digest) bool {
-	svc, _ := state.Services.Get(r, service)
-	current, _ := state.Revisions.Get(r, core.RevisionID(service, svc.Active))
-	hadCurrent := false
-	for number := 1; number <= svc.Revisions; number++ {
-		rev, _ := state.Revisions.Get(r, core.RevisionID(service, number))
-		if rev.Spec.Artifact.Digest == digest {
-			return hadCurrent
-		}
-		hadCurrent = hadCurrent || rev.Spec.Artifact.Digest == current.Spec.Artifact.Digest
-	}
-	return false
-}
-
-// hasFailed reports whether a service was rolled back from an artifact, automatically or by an operator. An
-// outage of something else is no failure.
-func hasFailed(r state.Reader, service string, digest core.Digest) bool {
-	for _, p := range state.Patches.All(r) {
-		if slices.ContainsFunc(p.Steps, func(s core.PatchStep) bool {
-			isFinal := s.State == core.StepFailed && !s.Retry
-			return isFinal && s.Service == service && s.To.Digest == digest
-		}) {
-			return true
-		}
-	}
-	for _, rollout := range state.Rollouts.By(r, state.ByService, service) {
-		left := 0
-		switch {
-		case rollout.Kind == core.RolloutRollback:
-			left = rollout.From
-		case rollout.Result().IsFailure() && !rollout.HasMetOutage():
-			left = rollout.To
-		}
-		if rev, ok := state.Revisions.Get(r, core.RevisionID(service, left)); ok && rev.Spec.Artifact.Digest == digest {
-			return true
-		}
-	}
-	return false
 }

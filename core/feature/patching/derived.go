@@ -43,7 +43,7 @@ func (f *Feature) derivationOf(r state.Reader, rev *core.Revision) (d patch.Deri
 	for _, other := range state.Revisions.By(r, state.ByService, rev.Service) {
 		a := other.Spec.Artifact
 		isSibling := a.Parent == current.Origin().Digest && a.Digest != current.Digest
-		if isSibling && other.Created.After(d.TakenBack) && wasTakenBack(r, rev.Service, a.Digest, f.Now()) {
+		if isSibling && other.Created.After(d.TakenBack) && planning.WasTakenBack(r, rev.Service, a.Digest, f.Now()) {
 			d.TakenBack = other.Created
 		}
 	}

@@ -9,6 +9,7 @@
 //   - commands.go starts, runs and cancels a patch. services.go and nodes.go have the steps of its two kinds.
 //   - artifacts.go finds a newer artifact and submits it to the engine, so policies apply to it.
 //   - derived.go makes one if the source has none, with the command that the package derive runs.
+//   - updates.go announces and releases newer artifacts without a vulnerability. sources.go asks their sources.
 //   - age.go replaces the instances that are older than their service allows.
 //   - triage.go stores decisions about vulnerabilities, and the deadlines.
 //   - loop.go continues patches, and starts the automatic ones. routes.go has the operations of the API.

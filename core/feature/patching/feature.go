@@ -35,8 +35,8 @@ type Feature struct {
 	Voters     func() ([]string, error) // the nodes that vote now
 }
 
-// Loops returns the loop over patches, and those over advisories.
-func (f *Feature) Loops() []loop.Loop { return append(f.Advisories.Loops(), f.Loop()) }
+// Loops returns the loops over patches, over updates and over advisories.
+func (f *Feature) Loops() []loop.Loop { return append(f.Advisories.Loops(), f.Loop(), f.UpdatesLoop()) }
 
 // Routes returns the operations of the API on patches, vulnerabilities, SBOMs and advisories.
 func (f *Feature) Routes() []route.Route {

@@ -103,7 +103,7 @@ func (c *controller) patchVulnerable(view *state.View, now time.Time) {
 	}
 	var due []string
 	for name, p := range state.Patchings.All(view) {
-		isAutomatic := p.Spec.Auto != "" || p.Spec.MaxAge != 0
+		isAutomatic := p.Spec.Auto != "" || p.Spec.MaxAge != 0 || p.Spec.Updates == core.UpdatesRelease
 		if !isAutomatic || patched[name] {
 			continue
 		}

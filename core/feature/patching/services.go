@@ -195,7 +195,7 @@ func (f *Feature) stepOf(
 		if settings.Spec.Follow == "" {
 			reason += "; other versions count only with follow in the block patch"
 		}
-	case p.Auto && wasTakenBack(r, rev.Service, next.Digest, f.Now()):
+	case p.Auto && planning.WasTakenBack(r, rev.Service, next.Digest, f.Now()):
 		reason = noteTakenBack
 	default:
 		s.To = next
@@ -225,7 +225,7 @@ func (f *Feature) situations(r state.Reader) func(*core.PatchStep) patch.Situati
 		}
 		if s.Rollout != "" {
 			if rollout, ok := state.Rollouts.Get(r, s.Rollout); ok {
-				out.Rollout, out.Outages = &rollout, len(outagesOf(r, s.Service, s.To.Digest))
+				out.Rollout, out.Outages = &rollout, len(planning.OutagesOf(r, s.Service, s.To.Digest))
 			}
 		}
 		if p, is := state.Patchings.Get(r, s.Service); is {
@@ -312,7 +312,7 @@ func (f *Feature) beginStep(
 	if now, err := servingRevision(tx, s.Service); err == nil && now.Spec.Artifact.Digest == s.From.Digest {
 		rev, s.Revision = now, now.Number // another change of the service has kept the artifact
 	}
-	if p.Auto && wasTakenBack(tx, s.Service, s.To.Digest, f.Now()) { // while the step has waited
+	if p.Auto && planning.WasTakenBack(tx, s.Service, s.To.Digest, f.Now()) { // while the step has waited
 		s.Wave, s.State, s.Note = 0, core.StepRefused, noteTakenBack
 		return nil
 	}

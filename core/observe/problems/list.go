@@ -117,6 +117,7 @@ func (f *Finder) inState(v *state.View) []core.Risk {
 		snapshotRisks(v),
 		backupRisks(v, now),
 		vulnerabilityRisks(v, now),
+		updateRisks(v, f.Steady()),
 		policyRisks(v, now),
 		outdatedSecretRisks(v),
 		secretPileRisks(v),

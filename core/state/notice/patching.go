@@ -16,7 +16,12 @@ func (w *writer) describePatching() {
 		return
 	}
 	now, ok := newObject(w, state.Patchings)
-	if before := oldObject[core.Patching](w); !ok || before != nil && before.Since.Equal(now.Since) {
+	if !ok {
+		return
+	}
+	before := oldObject[core.Patching](w)
+	w.describeNewer(before, &now)
+	if before != nil && before.Since.Equal(now.Since) {
 		return
 	}
 	if now.Spec.MaxAge > 0 {
@@ -36,17 +41,39 @@ func (w *writer) describePatching() {
 	}
 }
 
-// limitsOf returns what the rules of a service cannot do for its desired revision.
-func (w *writer) limitsOf(p *core.Patching) []string {
-	svc := otherObject[core.Service](w, core.KindService, p.Service)
+// describeNewer tells once of each newer artifact. It is a warning, so that it reaches chat and mail.
+func (w *writer) describeNewer(before, now *core.Patching) {
+	if now.Newer == nil || now.Newer.TakenBack {
+		return
+	}
+	if before != nil && before.Newer != nil && before.Newer.Artifact.Digest == now.Newer.Artifact.Digest {
+		return
+	}
+
+	var next string
+	if desired := w.desiredRevision(now.Service); desired != nil {
+		next = "; " + patch.DescribeNext(&now.Spec, &desired.Spec, now.Newer, now.Newer.Seen)
+	}
+	w.add(core.TopicPatching, warning, core.Notice{Service: now.Service}, "service %s has a newer artifact, %s%s",
+		now.Service, patch.DescribeNewer(now.Newer.Artifact), next)
+}
+
+// desiredRevision returns the revision that a service should run; nil: not known.
+func (w *writer) desiredRevision(service string) *core.Revision {
+	svc := otherObject[core.Service](w, core.KindService, service)
 	if svc == nil {
 		return nil
 	}
-	revision := otherObject[core.Revision](w, core.KindRevision, core.RevisionID(svc.Name, svc.Revision))
+	return otherObject[core.Revision](w, core.KindRevision, core.RevisionID(svc.Name, svc.Revision))
+}
+
+// limitsOf returns what the rules of a service cannot do for its desired revision.
+func (w *writer) limitsOf(p *core.Patching) []string {
+	revision := w.desiredRevision(p.Service)
 	if revision == nil {
 		return nil
 	}
-	return patch.Limits(&p.Spec, revision.Spec.Artifact)
+	return append(patch.Limits(&p.Spec, revision.Spec.Artifact), patch.UpdateLimits(&p.Spec, &revision.Spec)...)
 }
 
 // describePatch describes the start and the end of a patch, and the progress of each service and node.

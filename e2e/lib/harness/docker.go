@@ -56,6 +56,12 @@ func NewDockerCluster(t *testing.T) *DockerCluster {
 // DockerClusterBehind is like NewDockerCluster with another traffic target.
 func DockerClusterBehind(t *testing.T, traffic string) *DockerCluster {
 	t.Helper()
+	return StartDockerCluster(t, traffic, node.Options{})
+}
+
+// StartDockerCluster is like DockerClusterBehind with options for instard. It sets their Config.
+func StartDockerCluster(t *testing.T, traffic string, options node.Options) *DockerCluster {
+	t.Helper()
 	// As in production, containers keep running without dockerd, and requests reach them directly.
 	engine, err := dockertest.StartSparing(context.Background(), "--live-restore", "--userland-proxy=false")
 	dockertest.Need(t, err)
@@ -79,7 +85,8 @@ func DockerClusterBehind(t *testing.T, traffic string) *DockerCluster {
 	FailOn(t, os.WriteFile(config, []byte(text), 0o600))
 	c := &DockerCluster{Engine: engine, Program: shop, Image: ShopImage, Starts: &Starts{Of: map[string]int{}}}
 	c.count(t)
-	c.Cluster = StartCluster(t, node.Options{Config: config}, func(string) {})
+	options.Config = config
+	c.Cluster = StartCluster(t, options, func(string) {})
 	return c
 }
 

@@ -161,7 +161,7 @@ func (c *controller) markLost(ctx context.Context, sbom *core.Bill) error {
 func (c *controller) deleteUnused(ctx context.Context) error {
 	now := c.Now()
 	unused := func(r state.Reader) (ids []string) {
-		needed, machines := state.Artifacts(r), state.MachineSBOMs(r)
+		needed, machines := state.ScannedArtifacts(r), state.MachineSBOMs(r)
 		for id, sbom := range state.SBOMs.All(r) {
 			if _, is := needed[sbom.Driver][sbom.Digest]; !is && !machines[id] && now.Sub(sbom.Made) > keepUnused {
 				ids = append(ids, id)

@@ -25,12 +25,12 @@ func (w *wanted) id() string { return core.BillID(w.driver, w.artifact.Digest) }
 // wantedKinds are the kinds of objects that decide which SBOMs are due, and on which node.
 var wantedKinds = []core.Kind{
 	core.KindService, core.KindRollout, core.KindInstance, core.KindInstanceStatus, core.KindPatch, core.KindBill,
-	core.KindNode, core.KindNodeStatus, core.KindMember, core.KindCluster,
+	core.KindNode, core.KindNodeStatus, core.KindMember, core.KindCluster, core.KindPatching,
 }
 
 // derivedArtifacts does not depend on statuses, which are most changes.
-var derivedArtifacts = state.Derive(state.Artifacts, core.KindService, core.KindRevision, core.KindRollout,
-	core.KindInstance, core.KindPatch)
+var derivedArtifacts = state.Derive(state.ScannedArtifacts, core.KindService, core.KindRevision, core.KindRollout,
+	core.KindInstance, core.KindPatch, core.KindPatching)
 
 // wantedOf returns the artifacts that services need, by the ids of their SBOMs.
 func wantedOf(r state.Reader) map[string]*wanted {
