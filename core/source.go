@@ -51,6 +51,16 @@ type SourceSpec struct {
 	// WebhookSecret is the secret that authenticates webhooks; empty: the source has no webhook.
 	WebhookSecret string     `json:"webhook_secret,omitempty"`
 	Forge         *ForgeSpec `json:"forge,omitempty"` // nil: no results on commits, and no plans on merge requests
+	// Compose says that Path has the files of Docker Compose, and no declarations. Since LevelOutcomes.
+	Compose *ComposeSpec `json:"compose,omitempty"`
+}
+
+// ComposeSpec describes the Compose project that a source follows.
+type ComposeSpec struct {
+	Name      string   `json:"name,omitempty"`      // of the project; empty: as in Compose
+	Directory string   `json:"directory,omitempty"` // of the project on the node, for bound paths
+	Files     []string `json:"files,omitempty"`     // relative to the source's Path; empty: those that Compose finds
+	Profiles  []string `json:"profiles,omitempty"`
 }
 
 // Secrets returns the sorted names of the secrets that the source uses.
@@ -105,6 +115,17 @@ type AppliedCommit struct {
 	// Declarations has what the commit declares, sorted by kind and name. The next commit applies only those that
 	// differ. A version that does not know the field drops it, and the leader then reads the commit again.
 	Declarations []SourceDeclaration `json:"declarations,omitempty"`
+	// Inputs and Notes are only for compose files. Notes tell what works in another way than under Compose.
+	Inputs *CommitInputs `json:"inputs,omitempty"`
+	Notes  []string      `json:"notes,omitempty"`
+}
+
+// CommitInputs are the paths of a repository on which the conversion of a project has depended. A commit that leaves
+// them alone changes nothing, also if a newer version of instar would convert them in another way.
+type CommitInputs struct {
+	Read   []string `json:"read,omitempty"`   // files and directories whose content counts
+	Probed []string `json:"probed,omitempty"` // only their type counts, or that they are absent
+	Digest Digest   `json:"digest"`
 }
 
 // SourceDeclaration is a service, an environment or a secret as a source has last applied it.
@@ -191,4 +212,5 @@ type SourcePlan struct {
 	Plan   *Plan    `json:"plan,omitempty"`
 	Prunes []string `json:"prunes,omitempty"`
 	Error  string   `json:"error,omitempty"`
+	Notes  []string `json:"notes,omitempty"` // as in AppliedCommit
 }

@@ -35,7 +35,11 @@ var gitSourceSchema = &hcl.BodySchema{
 		{Name: "signed_by"},
 		{Name: "webhook_secret"},
 	},
-	Blocks: []hcl.BlockHeaderSchema{{Type: "forge", LabelNames: []string{"kind"}}},
+	Blocks: []hcl.BlockHeaderSchema{{Type: "forge", LabelNames: []string{"kind"}}, {Type: "compose"}},
+}
+
+var composeSchema = &hcl.BodySchema{
+	Attributes: []hcl.AttributeSchema{{Name: "name"}, {Name: "directory"}, {Name: "files"}, {Name: "profiles"}},
 }
 
 var forgeSchema = &hcl.BodySchema{
@@ -96,6 +100,13 @@ func (e *evaluation) gitSource(block *hcl.Block) {
 			NoPlans: given && plans.False(),
 		}
 	}
+	if block := f.one("compose"); block != nil {
+		f := e.read(block, composeSchema, "source", name, "compose")
+		s.Compose = &core.ComposeSpec{
+			Name: f.text("name", ""), Directory: f.text("directory", ""), Files: f.texts("files"),
+			Profiles: f.texts("profiles"),
+		}
+	}
 	if e.diags[before:].HasErrors() {
 		return
 	}
@@ -135,7 +146,19 @@ func normalSource(s core.SourceSpec) core.SourceSpec {
 	if s.Forge != nil {
 		s.Forge = normalForge(*s.Forge, &s)
 	}
+	if s.Compose != nil {
+		s.Compose = normalCompose(*s.Compose)
+	}
 	return s
+}
+
+func normalCompose(c core.ComposeSpec) *core.ComposeSpec {
+	if c.Directory != "" {
+		c.Directory = path.Clean(c.Directory)
+	}
+	c.Files = mapTexts(c.Files, func(file string) string { return path.Clean(strings.ReplaceAll(file, `\`, "/")) })
+	c.Profiles = slices.Compact(sorted(c.Profiles, strings.Compare))
+	return &c
 }
 
 // normalForge derives the address of the API and the name of the repository from the source's URL.
@@ -230,6 +253,13 @@ func flattenSource(s *core.SourceSpec) []leaf {
 		f.word("forge.repository", s.Forge.Repository)
 		f.word("forge.token", s.Forge.Token)
 		f.word("forge.plans", fmt.Sprint(!s.Forge.NoPlans))
+	}
+	if s.Compose != nil {
+		f.word("compose", "true")
+		f.word("compose.name", s.Compose.Name)
+		f.word("compose.directory", s.Compose.Directory)
+		f.word("compose.files", strings.Join(mapTexts(s.Compose.Files, quoted), ", "))
+		f.word("compose.profiles", strings.Join(mapTexts(s.Compose.Profiles, quoted), ", "))
 	}
 	return f.leaves
 }

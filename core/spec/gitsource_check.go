@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"net/netip"
 	"net/url"
+	"path"
 	"regexp"
 	"strings"
 	"time"
@@ -64,7 +65,28 @@ func checkSource(d *core.DeclaredSource) []fault {
 	if d.Spec.Forge != nil {
 		c.checkForge(d.Spec.Forge)
 	}
+	if d.Spec.Compose != nil {
+		c.checkCompose(d.Spec.Compose)
+	}
 	return c.faults
+}
+
+func (c *sourceChecker) checkCompose(project *core.ComposeSpec) {
+	if ext := path.Ext(c.spec.Path); ext == ".yaml" || ext == ".yml" {
+		c.fault("Invalid path", "With a compose block, path is the folder of the project. Name the file in its files.",
+			"path")
+	}
+	isBelowRoot := path.IsAbs(project.Directory) && project.Directory != "/"
+	if project.Directory != "" && !isBelowRoot {
+		c.fault("Invalid path", fmt.Sprintf(`directory must be an absolute path of the node (example: "/srv/shop"), not %q.`,
+			project.Directory), "compose", "directory")
+	}
+	for _, file := range project.Files {
+		if path.IsAbs(file) || !fs.ValidPath(path.Join(c.spec.Path, file)) {
+			c.fault("Invalid path", fmt.Sprintf("%q is outside the repository. These paths start at the source's path.", file),
+				"compose", "files")
+		}
+	}
 }
 
 func (c *sourceChecker) fault(summary, detail string, path ...string) {

@@ -19,6 +19,16 @@ func LoadText(name string, text []byte) (*Sources, hcl.Diagnostics) {
 	return l.sources, l.add(source{name: name, dir: dir, data: text})
 }
 
+// LoadRepositoryText is LoadText for a declaration that was generated from the files of a repository. Its overlay and
+// its functions read from there, with the limits of LoadRepository.
+func LoadRepositoryText(repository Repository, name string, text []byte) (*Sources, hcl.Diagnostics) {
+	l := loader{sources: &Sources{work: maxRepositoryWork, files: map[string]*hcl.File{}, repository: repository}}
+	if len(text) > maxRepositoryBytes {
+		return l.sources, problem("Too much to load", fmt.Sprintf("%s has more than %s.", name, sizeText(maxRepositoryBytes)))
+	}
+	return l.sources, l.add(source{name: name, dir: filepath.Dir(name), data: text})
+}
+
 // OverlayOptions limit what an overlay changes.
 type OverlayOptions struct {
 	// Inactive are services whose blocks are ignored.
@@ -32,11 +42,22 @@ type OverlayOptions struct {
 // added. Attributes replace those with their name; null removes one, or all blocks of that type.
 func (s *Sources) Overlay(path string, opts OverlayOptions) hcl.Diagnostics {
 	l := loader{seen: map[string]bool{}, sources: s}
-	diags := l.loadFile(path)
+	diags := l.loadOverlay(path)
 	if !diags.HasErrors() {
 		s.order[len(s.order)-1].overlay = &opts
 	}
 	return diags
+}
+
+func (l *loader) loadOverlay(path string) hcl.Diagnostics {
+	if l.sources.repository == nil {
+		return l.loadFile(path)
+	}
+	data, err := readFrom(l.sources.repository, path, MaxFileBytes)
+	if err != nil {
+		return readProblem(path, err)
+	}
+	return l.add(source{name: path, dir: filepath.Dir(path), data: data})
 }
 
 var (

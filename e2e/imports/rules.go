@@ -49,7 +49,7 @@ var (
 
 // Rules returns the import rules of instar.
 func Rules() []Rule {
-	return slices.Concat(downwardRules(), wingRules, outerRules)
+	return slices.Concat(downwardRules(), wingRules, composeRules, outerRules)
 }
 
 // downwardRules forbids each wing to import the wings above it.
@@ -123,6 +123,21 @@ var wingRules = []Rule{
 	},
 }
 
+// composeRules keep a commit from reading the files of the leader, which converts its compose files.
+var composeRules = []Rule{
+	{
+		Of:     []string{"core/platform/compose"},
+		Direct: true,
+		Ban:    []string{"lib:os/..."},
+		Reason: "the converter reads only through its Disk",
+	},
+	{
+		Of:     []string{"core/...", "cmd/instard/..."},
+		Ban:    []string{"core/platform/compose/localdisk"},
+		Reason: "only the client converts the files of its machine",
+	},
+}
+
 // outerRules are about the packages outside of core.
 var outerRules = []Rule{
 	{
@@ -159,6 +174,8 @@ var outerRules = []Rule{
 			"core/platform/scrub", "core/platform/outbound",
 			// driver new writes the .proto files, and driver verify runs the conformance suites.
 			"proto", "sdk/...",
+			// Compose files are converted in the same way as on the leader.
+			"core/platform/compose/...", "core/platform/dockerfile", "core/platform/passwords",
 			// An uploaded folder has the same digest as on a node.
 			"plugins/compute/process/pack",
 		}),

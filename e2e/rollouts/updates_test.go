@@ -211,7 +211,7 @@ func TestNewerImageIsReleasedAfterItsWait(t *testing.T) {
 
 	customers := s.Customers(0.2)
 	s.Must("policy", "delete", "freeze")
-	if r := s.awaitRollout(2); r.Phase != core.RolloutSucceeded || !strings.Contains(r.Reason, "min_age is 24h") {
+	if r := s.awaitRollout(2); !r.Phase.Good() || !strings.Contains(r.Reason, "min_age is 24h") {
 		t.Fatalf("%+v", r)
 	}
 	s.Satisfied(customers.Stop())

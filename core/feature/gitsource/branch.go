@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/platform/cause"
+	"github.com/instarhq/instar/core/platform/compose"
 	"github.com/instarhq/instar/core/platform/git"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
@@ -32,7 +34,7 @@ func (b backoff) isDue(key string) bool {
 
 // after returns the back-off after an attempt that has ended with err.
 func (b backoff) after(key string, err error) backoff {
-	if err == nil || errors.Is(err, git.ErrTooLarge) {
+	if err == nil || errors.Is(err, git.ErrTooLarge) || errors.Is(err, compose.ErrTooLarge) {
 		return backoff{key: key}
 	}
 	if b.key != key {
@@ -45,6 +47,7 @@ func (b backoff) after(key string, err error) backoff {
 // poll returns an error if the repository cannot be read, or the store cannot be written.
 func (b *branch) poll(ctx context.Context) error {
 	defer b.wakeReport.send()
+	ctx = planning.WithArtifacts(ctx, planning.Artifacts{}) // all steps must see the same image behind a tag
 	var next *declaration
 	applied, isCurrent := b.status().Applied, false
 	err := b.withRemote(ctx, func(ctx context.Context, remote *git.Remote, head string) (err error) {
@@ -85,7 +88,7 @@ func (b *branch) apply(ctx context.Context, d *declaration, applied *core.Applie
 		err = b.checkNotOlder(d, applied)
 	}
 	if err == nil {
-		err = b.ApplyCommit(ctx, b.source, d.commit, d.set)
+		err = b.applyDeclaration(ctx, b.source, d)
 	}
 	switch {
 	case err == nil:
@@ -133,6 +136,7 @@ func (b *branch) checkNotOlder(d *declaration, applied *core.AppliedCommit) erro
 
 // planBranch adds the changes of the branch's newest commit to a plan.
 func (f *follower) planBranch(ctx context.Context, out *core.SourcePlan) error {
+	ctx = planning.WithArtifacts(ctx, planning.Artifacts{})
 	var d *declaration
 	err := f.withRemote(ctx, func(ctx context.Context, remote *git.Remote, head string) (err error) {
 		d, err = f.read(ctx, remote, head)
@@ -141,11 +145,11 @@ func (f *follower) planBranch(ctx context.Context, out *core.SourcePlan) error {
 	if err != nil {
 		return err
 	}
-	out.Commit = &d.commit
+	out.Commit, out.Notes = &d.commit, d.notes
 	if d.invalid != nil {
 		return d.invalid
 	}
-	plan, prunes, err := f.PlanCommit(ctx, f.source, d.commit, d.set)
+	plan, prunes, err := f.planDeclaration(ctx, f.source, d)
 	if err == nil {
 		out.Plan, out.Prunes = &plan, prunes
 	}

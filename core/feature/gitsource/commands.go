@@ -33,6 +33,9 @@ func admitSource(r state.Reader, d core.DeclaredSource) (core.DeclaredSource, er
 				WithObject(core.KindSecret, name).WithHint("set a separate secret, without -service")
 		}
 	}
+	if d.Spec.Compose != nil {
+		return d, state.CheckLevel(r, "a source with a compose block", core.LevelOutcomes)
+	}
 	return d, state.CheckLevel(r, "a source", core.LevelDelivery)
 }
 

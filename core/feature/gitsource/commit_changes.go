@@ -21,8 +21,10 @@ type commitChanges struct {
 }
 
 // compareCommit returns the changes of a commit. After an operator has synced or changed the source, all declarations
-// count as changed.
-func (f *Feature) compareCommit(r state.Reader, source *core.Source, set core.Set) (*commitChanges, error) {
+// count as changed. So do the services in forced.
+func (f *Feature) compareCommit(
+	r state.Reader, source *core.Source, set core.Set, forced []string,
+) (*commitChanges, error) {
 	all, err := declarationsOf(&set) // without the defaults of drivers, which change with their versions
 	if err != nil {
 		return nil, err
@@ -48,6 +50,9 @@ func (f *Feature) compareCommit(r state.Reader, source *core.Source, set core.Se
 		} else {
 			changed[all[i].Kind][all[i].Name] = true
 		}
+	}
+	for _, name := range forced {
+		services[name] = true
 	}
 	for _, e := range set.Environments {
 		addUndone(r, e.Services, services)

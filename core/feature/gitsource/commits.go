@@ -23,9 +23,18 @@ func commitMeta(source *core.Source, verb core.Verb, commit core.Commit) core.Me
 func (f *Feature) PlanCommit(
 	ctx context.Context, source *core.Source, commit core.Commit, set core.Set,
 ) (plan core.Plan, prunes []string, err error) {
+	return f.planDeclaration(ctx, source, &declaration{commit: commit, set: set})
+}
+
+func (f *Feature) planDeclaration(
+	ctx context.Context, source *core.Source, d *declaration,
+) (plan core.Plan, prunes []string, err error) {
+	if d.isUnchanged {
+		return plan, nil, nil
+	}
 	view := f.State.View()
 	status, _ := state.SourceStates.Get(view, source.Name)
-	if err := claimServices(view, source, &status, &set); err != nil {
+	if err := claimServices(view, source, &status, d); err != nil {
 		return plan, nil, err
 	}
 	for _, service := range status.Undeclared {
@@ -33,13 +42,13 @@ func (f *Feature) PlanCommit(
 			prunes = append(prunes, service)
 		}
 	}
-	changes, err := f.compareCommit(view, source, set)
+	changes, err := f.changesOf(ctx, view, source, d)
 	if err != nil {
 		return plan, nil, err
 	}
-	meta := commitMeta(source, core.VerbServiceApply, commit)
+	meta := commitMeta(source, core.VerbServiceApply, d.commit)
 	plan, err = f.Engine.Preview(ctx, deploy.Change{Meta: meta, Set: changes.changed, Prunes: prunes})
-	return plan, prunes, err
+	return plan, prunes, d.explain(err)
 }
 
 // ApplyCommit applies the declarations of a commit, prunes services, and stores the commit in the source's status. It
@@ -49,18 +58,29 @@ func (f *Feature) PlanCommit(
 // It applies only the declarations that differ from the applied ones: for the others it neither undoes a rollback nor
 // repeats a failed rollout.
 func (f *Feature) ApplyCommit(ctx context.Context, source *core.Source, commit core.Commit, set core.Set) error {
+	return f.applyDeclaration(ctx, source, &declaration{commit: commit, set: set})
+}
+
+func (f *Feature) applyDeclaration(ctx context.Context, source *core.Source, d *declaration) error {
+	commit, set := d.commit, d.set
 	digest, err := core.DigestJSON(set)
 	if err != nil {
 		return err
 	}
 	view := f.State.View()
 	next := core.AppliedCommit{Commit: commit, Generation: source.Generation, Digest: digest}
+	next.Inputs, next.Notes = d.inputs, d.notes
 	was, _ := state.SourceStates.Get(view, source.Name)
+	if d.isUnchanged {
+		next = *was.Applied
+		next.Commit, next.Pruned = commit, nil
+		return f.advanceCommit(ctx, source, was.Applied, next, set)
+	}
 	if a := was.Applied; a != nil && a.Generation == source.Generation &&
 		(a.Digest == digest || a.Commit.ID == commit.ID) {
 		return f.advanceCommit(ctx, source, a, next, set)
 	}
-	changes, err := f.compareCommit(view, source, set)
+	changes, err := f.changesOf(ctx, view, source, d)
 	if err != nil {
 		return err
 	}
@@ -70,10 +90,10 @@ func (f *Feature) ApplyCommit(ctx context.Context, source *core.Source, commit c
 		Quiet:  was.Refused != nil && was.Refused.Commit.ID == commit.ID, // a refused commit is tried again and again
 	})
 	if err != nil {
-		return err
+		return d.explain(err)
 	}
 	return f.updateSourceStatus(ctx, change.Meta, source, func(tx *state.Tx, status *core.SourceStatus) error {
-		if err := claimServices(tx, source, status, &set); err != nil {
+		if err := claimServices(tx, source, status, d); err != nil {
 			return err
 		}
 		// first, so that services can take the addresses of those that are pruned
@@ -98,7 +118,7 @@ func (f *Feature) advanceCommit(
 	next.Rollouts, next.Declarations = was.Rollouts, was.Declarations
 	if len(was.Declarations) == 0 {
 		view := f.State.View()
-		changes, err := f.compareCommit(view, source, set)
+		changes, err := f.compareCommit(view, source, set, nil)
 		if err != nil {
 			return err
 		}
@@ -179,7 +199,8 @@ func (f *Feature) updateSourceStatus(
 }
 
 // claimServices makes the services of a set those of a source. Its other services become undeclared.
-func claimServices(r state.Reader, source *core.Source, status *core.SourceStatus, set *core.Set) error {
+func claimServices(r state.Reader, source *core.Source, status *core.SourceStatus, d *declaration) error {
+	set := &d.set
 	declared := make([]string, len(set.Services))
 	for i := range set.Services {
 		declared[i] = set.Services[i].Name
@@ -187,6 +208,13 @@ func claimServices(r state.Reader, source *core.Source, status *core.SourceStatu
 			return core.Errorf(core.CodeConflict, "service %q belongs to the source %q", declared[i], owner).
 				WithObject(core.KindService, declared[i]).
 				WithHint("to move the service, turn off prune in that source, and remove the service from its files")
+		}
+	}
+
+	// The services of other profiles are still in the files, so prune leaves them alone, as `instar apply` does.
+	for _, name := range status.Services {
+		if d.project != nil && slices.Contains(d.project.Conversion.Inactive, name) {
+			declared = append(declared, name)
 		}
 	}
 	others := slices.DeleteFunc(slices.Concat(status.Services, status.Undeclared), func(name string) bool {

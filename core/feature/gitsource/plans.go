@@ -93,14 +93,15 @@ func (p *planner) plan(ctx context.Context, client *forge.Client, request forge.
 	if !was.isDue(key) {
 		return nil
 	}
+	if was.key != key || time.Since(was.pinned) > keepPins {
+		was.pins, was.pinned = planning.Artifacts{}, time.Now()
+	}
+	ctx = planning.WithArtifacts(ctx, was.pins)
 	d, merged, err := p.readRequest(ctx, client, request)
 	if err != nil {
 		return err
 	}
-	if was.key != key || time.Since(was.pinned) > keepPins {
-		was.pins, was.pinned = planning.Artifacts{}, time.Now()
-	}
-	current, invalid := p.review(planning.WithArtifacts(ctx, was.pins), d, applied)
+	current, invalid := p.review(ctx, d, applied)
 	current.status.Branch, current.status.Pipeline = place.Ref, place.Pipeline
 	basis := "as it is: if it is behind the branch, rebase it for an exact plan"
 	if merged {
@@ -116,7 +117,7 @@ func (p *planner) plan(ctx context.Context, client *forge.Client, request forge.
 			return err
 		}
 	}
-	if d.invalid != nil {
+	if d.invalid != nil && !d.mayPass {
 		invalid = nil // an error in the files needs a new commit, so it is not retried
 	}
 	p.planned[request.Number] = plannedRequest{was.after(key, invalid), current, was.pins, was.pinned}
@@ -187,7 +188,7 @@ func (p *planner) review(ctx context.Context, d *declaration, applied core.Diges
 	invalid = d.invalid
 	if invalid == nil {
 		if digest, err := core.DigestJSON(d.set); err != nil || digest != applied {
-			plan, prunes, invalid = p.PlanCommit(ctx, p.source, d.commit, d.set)
+			plan, prunes, invalid = p.planDeclaration(ctx, p.source, d)
 		}
 	}
 	name := p.label() + "/plan"
@@ -201,6 +202,10 @@ func (p *planner) review(ctx context.Context, d *declaration, applied core.Diges
 	out := review{
 		forge.Status{Name: name, State: forge.Success, Description: spec.PlanSummary(&plan, prunes)},
 		forge.Comment{Name: name, Text: spec.PlanMarkdown(&plan, prunes), OnlyEdit: !plan.Changes() && len(prunes) == 0},
+	}
+	if notes := p.newNotes(d); notes != "" {
+		out.comment.Text += notes
+		out.comment.OnlyEdit = false
 	}
 	if plan.Refused() {
 		out.status.State, invalid = forge.Failure, errPolicy

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/compose"
 	"github.com/instarhq/instar/core/platform/git"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
@@ -86,6 +87,15 @@ type declaration struct {
 	set     core.Set
 	invalid error // why the commit cannot be applied
 	parents []string
+
+	// These are only for compose files.
+	project *compose.Project
+	inputs  *core.CommitInputs
+	notes   []string
+	// isUnchanged: the commit has the inputs of the applied one, so it was not converted, and set is empty.
+	isUnchanged bool
+	// mayPass: invalid comes from the cluster or a registry, so it can end without another commit.
+	mayPass bool
 }
 
 // read fetches and evaluates a commit. An error means that the repository cannot be read, not that the commit is bad.
@@ -102,7 +112,7 @@ func (f *follower) read(ctx context.Context, remote *git.Remote, id string) (*de
 
 // tree has the files of a commit, or of a merge.
 type tree interface {
-	spec.Repository
+	compose.Repository
 	// Err returns why the files could not be read, if that is not the fault of the commit.
 	Err() error
 }
@@ -115,21 +125,37 @@ func (f *follower) evaluate(ctx context.Context, commit *git.Commit, content tre
 	if d.invalid != nil {
 		return d, nil //nolint:nilerr // the declaration has the error
 	}
-	files, diags := spec.LoadRepository(content, s.Path)
-	if !diags.HasErrors() {
-		d.set, diags = files.Evaluate(spec.Options{Variables: s.Variables, VarFiles: s.VarFiles, Schemas: f.Engine.Schemas()})
+
+	if s.Compose != nil {
+		d.invalid = f.convert(ctx, content, d)
+	} else {
+		d.invalid = f.evaluateFiles(ctx, content, d)
 	}
 	switch err := content.Err(); {
 	case errors.Is(err, git.ErrTooLarge):
 		d.invalid = err
 	case err != nil:
 		return nil, err
-	case diags.HasErrors():
-		d.invalid = diagnosticsError(diags, files)
-	default:
-		d.invalid = f.authorize(ctx, d.set)
 	}
 	return d, nil
+}
+
+// evaluateFiles gives a declaration the set of a commit's HCL files.
+func (f *follower) evaluateFiles(ctx context.Context, content tree, d *declaration) error {
+	s := &f.source.Spec
+	files, diags := spec.LoadRepository(content, s.Path)
+	if !diags.HasErrors() {
+		d.set, diags = files.Evaluate(spec.Options{Variables: s.Variables, VarFiles: s.VarFiles, Schemas: f.Engine.Schemas()})
+	}
+	if !diags.HasErrors() {
+		return f.authorize(ctx, d.set)
+	}
+
+	err := diagnosticsError(diags, files)
+	if compose.Find(compose.NewCheckout(content, s.Path, "/"), s.Path) != nil {
+		return err.WithHint("%s\nto follow the compose file of this folder, add compose {} to the source", err.Hint)
+	}
+	return err
 }
 
 func (f *follower) authorize(ctx context.Context, set core.Set) error {
@@ -158,7 +184,7 @@ func verify(commit *git.Commit, signedBy []string) (signer string, err error) {
 }
 
 // diagnosticsError returns the first error as the message, and all errors with their lines as the hint.
-func diagnosticsError(diags hcl.Diagnostics, files *spec.Sources) error {
+func diagnosticsError(diags hcl.Diagnostics, files *spec.Sources) *core.Error {
 	diags = slices.DeleteFunc(diags, func(d *hcl.Diagnostic) bool { return d.Severity != hcl.DiagError })
 	const columns = 120
 	var all strings.Builder

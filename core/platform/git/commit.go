@@ -25,6 +25,8 @@ const (
 	maxBatch     = 500  // files in one request
 )
 
+var errNoDirectory = errors.New("is not a directory")
+
 // Commit is a fetched commit with its files. It is not safe for concurrent use.
 type Commit struct {
 	commit  object.Commit
@@ -99,6 +101,31 @@ func (c *Commit) Err() error { return c.err }
 
 // ListFiles returns the sorted names of the files and symbolic links in a directory.
 func (c *Commit) ListFiles(dir string) ([]string, error) {
+	return c.list(dir, filemode.FileMode.IsFile)
+}
+
+// List is ListFiles with the directories and the submodules.
+func (c *Commit) List(dir string) ([]string, error) {
+	return c.list(dir, func(filemode.FileMode) bool { return true })
+}
+
+// Mode returns the type of a file, and whether it is executable. It follows symbolic links within the repository.
+func (c *Commit) Mode(name string) (fs.FileMode, error) {
+	entry, _, err := c.find(name)
+	switch {
+	case errors.Is(err, errNoDirectory):
+		return 0, fs.ErrNotExist
+	case err != nil:
+		return 0, err
+	case !entry.Mode.IsFile():
+		return fs.ModeDir | 0o755, nil
+	case entry.Mode == filemode.Executable:
+		return 0o755, nil
+	}
+	return 0o644, nil
+}
+
+func (c *Commit) list(dir string, isWanted func(filemode.FileMode) bool) ([]string, error) {
 	entry, _, err := c.find(dir)
 	if err != nil {
 		return nil, err
@@ -109,7 +136,7 @@ func (c *Commit) ListFiles(dir string) ([]string, error) {
 	}
 	var names []string
 	for _, e := range tree.Entries {
-		if e.Mode.IsFile() {
+		if isWanted(e.Mode) {
 			names = append(names, e.Name)
 		}
 	}
@@ -174,7 +201,7 @@ func (c *Commit) readTree(entry object.TreeEntry) (*object.Tree, error) {
 	case entry.Mode == filemode.Submodule:
 		return nil, errors.New("is in a submodule, which instar does not read")
 	case entry.Mode != filemode.Dir:
-		return nil, errors.New("is not a directory")
+		return nil, errNoDirectory
 	case c.trees[entry.Hash] != nil:
 		return c.trees[entry.Hash], nil
 	}

@@ -50,11 +50,26 @@ func (m *Merge) ReadFile(name string) ([]byte, error) {
 }
 
 // ListFiles returns the sorted names of the files in a directory, without those that a side has deleted.
-func (m *Merge) ListFiles(dir string) ([]string, error) {
+func (m *Merge) ListFiles(dir string) ([]string, error) { return m.list(dir, (*Commit).ListFiles) }
+
+// List is ListFiles with the directories and the submodules.
+func (m *Merge) List(dir string) ([]string, error) { return m.list(dir, (*Commit).List) }
+
+// Mode returns the mode of a file from the side that has changed it.
+func (m *Merge) Mode(name string) (fs.FileMode, error) {
+	base, baseErr := m.Base.Mode(name)
+	ours, oursErr := m.Ours.Mode(name)
+	if ours == base && (oursErr == nil) == (baseErr == nil) {
+		return m.Theirs.Mode(name)
+	}
+	return ours, oursErr
+}
+
+func (m *Merge) list(dir string, listOne func(*Commit, string) ([]string, error)) ([]string, error) {
 	var lists [3][]string
 	for i, c := range []*Commit{m.Base, m.Ours, m.Theirs} {
 		var err error
-		lists[i], err = c.ListFiles(dir)
+		lists[i], err = listOne(c, dir)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}

@@ -60,7 +60,7 @@ func TestSubjectsFitTheTree(t *testing.T) {
 
 func TestOrder(t *testing.T) {
 	jobs, _ := realJobs(t)
-	const comparison, converter = "core/platform/compare/compare.go", "cmd/instar/internal/deploy/compose/service.go"
+	const comparison, converter = "core/platform/compare/compare.go", "core/platform/compose/service.go"
 	for _, tt := range []struct {
 		changes []change
 		first   string

@@ -81,10 +81,10 @@ var subjects = []subject{
 	// Projects, routes and calls.
 	{"cmd/instar/internal/deploy/", "e2e/rollouts e2e/compose e2e/guides"},
 	{
-		"cmd/instar/internal/deploy/compose cmd/instar/internal/deploy/project core/spec/overlay",
+		"core/platform/compose core/platform/passwords cmd/instar/internal/deploy/project core/spec/overlay",
 		"e2e/compose/TestBesideCompose e2e/compose e2e/guides/compose",
 	},
-	{"cmd/instar/internal/deploy/build core/build core/spec/build", "e2e/compose/build e2e/compose/TestBesideCompose"},
+	{"cmd/instar/internal/deploy/build core/build core/spec/build core/platform/dockerfile", "e2e/compose/build e2e/compose/TestBesideCompose"},
 	{"core/deploy/environments/ core/node/links/", "e2e/environments e2e/compose/network"},
 	{"plugins/traffic/ core/decide/routeset/ core/internal/filters/", "e2e/routes e2e/environments/links*"},
 	{"plugins/traffic/relay/ core/node/relay/", "e2e/cluster/wrong_address e2e/environments e2e/routes"},

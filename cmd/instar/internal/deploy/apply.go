@@ -128,7 +128,7 @@ func (u commands) planned(c *cli.Context, api *client.Client, uploads *uploader)
 			return set, core.Plan{}, err
 		}
 		set, plan, err := u.planSet(c, api, uploads, set)
-		if err == nil && project.repeatOneShots(&set, &plan) {
+		if err == nil && project.RepeatOneShots(&set, &plan) != nil {
 			set, plan, err = u.planSet(c, api, uploads, set)
 		}
 		project.explainRefusal(c, err)

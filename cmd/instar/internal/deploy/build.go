@@ -20,6 +20,7 @@ import (
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/core/platform/compose"
 )
 
 // maxRounds is how often a command builds its images, if other commands keep taking their names.
@@ -34,7 +35,7 @@ type builder struct {
 	*uploader
 	c *cli.Context
 	// extras are by service. They are not nil for a compose project, whose images may also come from elsewhere.
-	extras map[string]build.Extras
+	extras map[string]compose.BuildExtras
 
 	all      []*imageBuild
 	engine   *build.Engine
@@ -43,7 +44,7 @@ type builder struct {
 }
 
 // buildAll builds and uploads the images of a set.
-func (u *uploader) buildAll(c *cli.Context, set *core.Set, extras map[string]build.Extras) error {
+func (u *uploader) buildAll(c *cli.Context, set *core.Set, extras map[string]compose.BuildExtras) error {
 	b := &builder{uploader: u, c: c, extras: extras}
 	all, err := b.findBuilds(c.Context, set)
 	if err != nil || len(all) == 0 {

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/cmd/instar/internal/deploy/build"
-	"github.com/instarhq/instar/cmd/instar/internal/deploy/dockerfile"
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/dockerfile"
 )
 
 // readInputs returns what an image is built from, and sets its baseImages. An error says why the inputs are unknown.

@@ -52,7 +52,7 @@ func (b *builder) findBuilds(ctx context.Context, set *core.Set) (all []*imageBu
 			continue
 		}
 
-		job := build.Job{Build: *d.Build, Extras: b.extras[d.Name], Tag: d.Spec.Artifact.Source}
+		job := build.Job{Build: *d.Build, BuildExtras: b.extras[d.Name], Tag: d.Spec.Artifact.Source}
 		at := slices.IndexFunc(all, func(other *imageBuild) bool { return sameImage(other.Tag, job.Tag) })
 		switch {
 		case at < 0:

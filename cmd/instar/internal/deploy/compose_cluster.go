@@ -3,6 +3,7 @@ package deploy
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/core/platform/compose"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/sdk/kit/english"
 	"github.com/instarhq/instar/sdk/kit/setting"
@@ -23,12 +25,12 @@ import (
 // images, services and volumes to ask about.
 func (p *composeProject) read(c *cli.Context, schemas spec.Schemas, uploads *uploader) (core.Set, error) {
 	api := uploads.api
-	draft, err := p.evaluate(c, schemas, passDraft)
+	draft, err := p.evaluate(c, schemas, compose.Draft)
 	if err != nil {
 		return draft, err
 	}
 
-	if err := uploads.buildAll(c, &draft, p.result.Builds); err != nil {
+	if err := uploads.buildAll(c, &draft, p.Conversion.Builds); err != nil {
 		return draft, err
 	}
 	if c.Bool("upload") {
@@ -52,27 +54,27 @@ func (p *composeProject) read(c *cli.Context, schemas spec.Schemas, uploads *upl
 		return draft, err
 	}
 
-	set, err := p.evaluate(c, schemas, passLast)
+	set, err := p.evaluate(c, schemas, compose.Last)
 	if err != nil {
 		return set, err
 	}
 	for _, d := range draft.Services {
-		if final := findDeclared(&set, d.Name); final != nil {
+		if final := compose.FindDeclared(&set, d.Name); final != nil {
 			final.Spec.Artifact, final.Upload, final.Built = d.Spec.Artifact, d.Upload, d.Built
 		}
 	}
 
-	p.keepReleaseMarks(&set)
+	p.KeepReleaseMarks(&set)
 	if err := p.findDropped(c, api, &set); err != nil {
 		return set, err
 	}
-	err = keepSecretUsers(c.Context, api, &set)
+	err = compose.KeepSecretUsers(c.Context, composeCluster{api}, &set)
 	return set, err
 }
 
 // validate is read for a command that uploads nothing, and that works without a daemon.
 func (p *composeProject) validate(c *cli.Context, schemas spec.Schemas) (core.Set, error) {
-	draft, err := p.evaluate(c, schemas, passDraft)
+	draft, err := p.evaluate(c, schemas, compose.Draft)
 	if err != nil {
 		return draft, err
 	}
@@ -84,88 +86,63 @@ func (p *composeProject) validate(c *cli.Context, schemas spec.Schemas) (core.Se
 	} else if err := cmp.Or(p.readExisting(c.Context, api), p.readImages(c.Context, api, &draft)); err != nil {
 		p.tell(c, unread+": "+err.Error())
 	}
-	return p.evaluate(c, schemas, passLast)
+	return p.evaluate(c, schemas, compose.Last)
 }
 
-func findDeclared(set *core.Set, service string) *core.Declared {
-	i := slices.IndexFunc(set.Services, func(d core.Declared) bool { return d.Name == service })
-	if i < 0 {
-		return nil
-	}
-	return &set.Services[i]
-}
-
-// readImages learns what the images declare. One that cannot be read may have a VOLUME, whose data would be lost (I16).
+// readImages is ReadImages with the client's remedy.
 func (p *composeProject) readImages(ctx context.Context, api *client.Client, draft *core.Set) error {
-	images, err := api.DescribeImages(ctx, *draft)
-	if err != nil {
-		return err
+	err := p.ReadImages(ctx, composeCluster{api}, draft)
+	if _, is := errors.AsType[*compose.UnknownImageError](err); is {
+		return ui.Failed("%v", err).WithHint("try again, or send this machine's image with -upload")
 	}
-
-	p.options.Images = map[string]core.Image{}
-	for _, d := range draft.Services {
-		if why := images[d.Name].Unknown; why != "" {
-			return ui.Failed("service %q: it is unknown whether %s keeps data in a VOLUME: %s",
-				d.Name, d.Spec.Artifact.Source, why).WithHint("try again, or send this machine's image with -upload")
-		}
-		p.options.Images[d.Name] = withoutTmpfs(images[d.Name], d.Spec.Compute)
-	}
-	return nil
+	return err
 }
 
-// readExisting learns what the cluster calls the volumes and routes of the project's services.
+// readExisting is ReadExisting with the client's remedy.
 func (p *composeProject) readExisting(ctx context.Context, api *client.Client) error {
-	volumes, err := connect.All(ctx, api.Volumes, client.List{})
-	if err != nil {
-		return err
+	err := p.ReadExisting(ctx, composeCluster{api})
+	if _, is := errors.AsType[*compose.OtherProjectError](err); is {
+		return ui.Failed("%v", err).WithHint("choose another -name")
 	}
-	slices.SortStableFunc(volumes, func(a, b core.VolumeView) int { return b.Volume.Created.Compare(a.Volume.Created) })
-
-	p.options.Existing = map[string]core.Spec{}
-	for _, service := range p.result.Services {
-		had, err := desiredSpec(ctx, api, service)
-		if err != nil {
-			return err
-		}
-		if had.Project != "" && had.Project != p.result.Project {
-			return ui.Failed("service %q belongs to the project %s", service, had.Project).WithHint("choose another -name")
-		}
-
-		had.Volumes = slices.DeleteFunc(had.Volumes, func(v core.VolumeSpec) bool {
-			isStored := func(stored core.VolumeView) bool { return stored.Volume.ID() == v.ID(service) }
-			return v.Source == "" && !slices.ContainsFunc(volumes, isStored) // it was renamed or removed
-		})
-		for _, v := range volumes { // also those that a deleted service has left
-			if vol := v.Volume; vol.Service == service {
-				had.Volumes = append(had.Volumes, core.VolumeSpec{Name: vol.Name, Path: vol.Path, Source: vol.Source})
-			}
-		}
-		p.options.Existing[service] = had
-	}
-	return nil
+	return err
 }
 
 // readHostnames learns the host names that single services must keep.
 func (p *composeProject) readHostnames(c *cli.Context, api *client.Client, schemas spec.Schemas) error {
-	set, err := p.evaluate(c, schemas, passUnnamed)
-	if err != nil || len(p.result.Unnamed) == 0 {
+	set, err := p.evaluate(c, schemas, compose.Unnamed)
+	if err != nil {
 		return err
 	}
-
-	var unnamed core.Set
-	for _, name := range p.result.Unnamed {
-		d := findDeclared(&set, name)
-		unnamed.Services = append(unnamed.Services, core.Declared{Name: name, Adopt: d.Adopt, Spec: core.Spec{
-			Artifact: d.Spec.Artifact, Compute: core.Compute{Driver: d.Spec.Compute.Driver, Target: d.Spec.Compute.Target},
-			Project: d.Spec.Project, Volumes: d.Spec.Volumes, Constraints: d.Spec.Constraints,
-		}})
-	}
-	p.options.Hostnames, err = api.FindHostnames(c.Context, unnamed)
+	err = p.ReadHostnames(c.Context, composeCluster{api}, &set)
 	if core.IsNotFound(err) {
 		return ui.Failed("this instard is too old for the compose files of this client: %v", err).
 			WithHint("upgrade the nodes first, or use the client of their version")
 	}
 	return err
+}
+
+// composeCluster implements compose.Cluster with the API.
+type composeCluster struct{ *client.Client }
+
+func (api composeCluster) AllVolumes(ctx context.Context) (volumes []core.Volume, _ error) {
+	views, err := connect.All(ctx, api.Volumes, client.List{})
+	for _, v := range views {
+		volumes = append(volumes, v.Volume)
+	}
+	return volumes, err
+}
+
+func (api composeCluster) DesiredSpec(ctx context.Context, service string) (core.Spec, error) {
+	return desiredSpec(ctx, api.Client, service)
+}
+
+func (api composeCluster) SecretUsers(ctx context.Context, secret string) ([]string, error) {
+	known, err := api.Secret(ctx, secret)
+	if err != nil && !core.IsNotFound(err) && core.CodeOf(err) != core.CodeDenied { // the plan checks the rights
+		return nil, err
+	}
+	isClosed := func(user string) bool { return !slices.Contains(known.Secret.Services, user) }
+	return slices.DeleteFunc(usersOfSecret(&known), isClosed), nil
 }
 
 // desiredSpec returns an empty spec for a service that has no desired revision.
@@ -182,24 +159,6 @@ func desiredSpec(ctx context.Context, api *client.Client, service string) (core.
 	return revision.Spec, err
 }
 
-// keepSecretUsers leaves a secret open to the services outside of a set that use it, such as dropped ones.
-func keepSecretUsers(ctx context.Context, api *client.Client, set *core.Set) error {
-	for i := range set.Secrets {
-		d := &set.Secrets[i]
-		known, err := api.Secret(ctx, d.Name)
-		if err != nil && !core.IsNotFound(err) && core.CodeOf(err) != core.CodeDenied { // the plan checks the rights
-			return err
-		}
-
-		for _, user := range usersOfSecret(&known) {
-			if findDeclared(set, user) == nil && slices.Contains(known.Secret.Services, user) {
-				d.Services = slices.Compact(slices.Sorted(slices.Values(append(d.Services, user))))
-			}
-		}
-	}
-	return nil
-}
-
 // usersOfSecret returns the services of the revisions that use a secret.
 func usersOfSecret(s *core.SecretView) (services []string) {
 	for _, revision := range s.UsedBy {
@@ -211,21 +170,21 @@ func usersOfSecret(s *core.SecretView) (services []string) {
 
 // explainRefusal adds to a plan's refusal all that the nodes must allow, so that one restart of instard is enough.
 func (p *composeProject) explainRefusal(c *cli.Context, refusal error) {
-	if core.CodeOf(refusal) != core.CodeInvalid || p.result.NodeConfig == "" {
+	if core.CodeOf(refusal) != core.CodeInvalid || p.Conversion.NodeConfig == "" {
 		return
 	}
 
 	p.tell(c, "if a node does not allow something, here is all that the project needs; "+setting.Advice)
-	for line := range strings.SplitSeq(p.result.NodeConfig, "\n") {
+	for line := range strings.SplitSeq(p.Conversion.NodeConfig, "\n") {
 		p.tell(c, "  "+line)
 	}
 }
 
 // addWarnings adds to a plan what only the client knows.
 func (p *composeProject) addWarnings(c *cli.Context, set *core.Set, plan *core.Plan) {
-	given := slices.Sorted(maps.Keys(p.options.Variables))
+	given := slices.Sorted(maps.Keys(p.Options.Variables))
 	for i := range plan.Services {
-		sp, d := &plan.Services[i], findDeclared(set, plan.Services[i].Service)
+		sp, d := &plan.Services[i], compose.FindDeclared(set, plan.Services[i].Service)
 		if d == nil {
 			continue
 		}

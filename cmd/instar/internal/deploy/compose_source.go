@@ -3,7 +3,6 @@ package deploy
 import (
 	"cmp"
 	"encoding/json"
-	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -14,11 +13,13 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/cmd/instar/internal/declaration"
-	"github.com/instarhq/instar/cmd/instar/internal/deploy/compose"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/compose"
+	"github.com/instarhq/instar/core/platform/compose/localdisk"
 	"github.com/instarhq/instar/core/spec"
+	"github.com/instarhq/instar/sdk/textfile"
 )
 
 // composeFlags are the flags of the commands that read compose files.
@@ -34,8 +35,8 @@ func composeFlags() []cli.Flag {
 
 func composeOptions(c *cli.Context) (o compose.Options, err error) {
 	o = compose.Options{
-		Files: c.Args().Slice(), Name: c.String("name"), Profiles: c.StringSlice("profile"),
-		EnvFiles: c.StringSlice("env-file"), NodeDir: c.String("project-directory"), Proxies: compose.ReadProxies(),
+		Disk: localdisk.Disk{}, Files: c.Args().Slice(), Name: c.String("name"), Profiles: c.StringSlice("profile"),
+		EnvFiles: c.StringSlice("env-file"), NodeDir: c.String("project-directory"), Proxies: readProxies(),
 	}
 	if o.NodeDir != "" && !path.IsAbs(o.NodeDir) {
 		return o, ui.Usage("-project-directory must be an absolute path of the node, not %q", o.NodeDir)
@@ -48,11 +49,9 @@ func composeOptions(c *cli.Context) (o compose.Options, err error) {
 // composeProject is a project whose compose files are the source of a command.
 type composeProject struct {
 	*ui.UI
-	options compose.Options
-	overlay string // empty: it has none
+	compose.Project
 
-	result  *compose.Result // of the latest conversion
-	dropped []string        // its services in the cluster that the files do not have
+	dropped []string // its services in the cluster that the files do not have
 }
 
 // findCompose returns the project that a command line names; nil if that names declarations.
@@ -83,10 +82,10 @@ func (u commands) findCompose(c *cli.Context) (*composeProject, error) {
 	}
 
 	o.IsSource, o.Out = true, filepath.Dir(o.Files[0])
-	p := &composeProject{UI: u.UI, options: o}
+	p := &composeProject{UI: u.UI, Project: compose.Project{Options: o}}
 	for _, beside := range []string{dir, o.Out} {
 		if file := filepath.Join(beside, compose.OverlayFile); exists(file) {
-			p.overlay = file
+			p.Overlay = file
 		}
 	}
 	return p, nil
@@ -119,48 +118,31 @@ func checkNoComposeFlags(c *cli.Context) error {
 	return nil
 }
 
-// pass is one conversion of the files. Only the last one prints notes.
-type pass int
-
-const (
-	passDraft   pass = iota // before the images are known, so it is right only about artifacts and driver settings
-	passUnnamed             // before the host names are known
-	passLast
-)
-
-// evaluate converts the files, and returns their set.
-func (p *composeProject) evaluate(c *cli.Context, schemas spec.Schemas, which pass) (set core.Set, err error) {
-	isDraft := which == passDraft
-	p.result, err = compose.Import(c.Context, p.options)
+// evaluate converts the files, and returns their set. Only the last pass prints notes.
+func (p *composeProject) evaluate(c *cli.Context, schemas spec.Schemas, which compose.Pass) (set core.Set, err error) {
+	variables, err := p.Convert(c.Context)
 	if err != nil {
 		return set, ui.Failed("%v", err)
 	}
 
-	variables := maps.Clone(p.options.Variables)
-	maps.DeleteFunc(variables, func(name, _ string) bool { return p.result.UsesVariable(name) })
 	read, err := declaration.EvaluateWith(c, schemas, variables, func() (*spec.Sources, hcl.Diagnostics) {
-		sources, diags := spec.LoadText(p.options.Files[0]+" (converted)", p.result.HCL)
-		if p.overlay == "" {
-			return sources, diags
-		}
-		return sources, diags.Extend(
-			sources.Overlay(p.overlay, spec.OverlayOptions{Inactive: p.result.Inactive, OnlyArtifacts: isDraft}))
+		return p.Load(which)
 	})
-	if isDraft {
-		p.options.Published = publishedPorts(&read.Set)
+	if which == compose.Draft {
+		p.NoteDraft(&read.Set)
 	}
-	if err != nil || which != passLast && !read.Diagnostics.HasErrors() {
+	if err != nil || which != compose.Last && !read.Diagnostics.HasErrors() {
 		return read.Set, err
 	}
 
-	p.result.ForgetSettled(&read.Set)
+	p.Conversion.ForgetSettled(&read.Set)
 	p.sayNotes(c)
 	for i := range read.Set.Secrets {
 		d := &read.Set.Secrets[i]
-		at := slices.IndexFunc(p.result.Secrets, func(s *compose.Secret) bool { return s.Name == d.Name })
+		at := slices.IndexFunc(p.Conversion.Secrets, func(s *compose.Secret) bool { return s.Name == d.Name })
 		if at >= 0 && d.From == nil {
 			// Only readSecrets takes it from here, so validate cannot print it.
-			d.From = valueSource(p.result.Secrets[at].Value)
+			d.From = valueSource(p.Conversion.Secrets[at].Value)
 		}
 	}
 	return read.Set, read.Report(p.UI, c)
@@ -184,30 +166,23 @@ func (p *composeProject) tell(c *cli.Context, line string) {
 }
 
 func (p *composeProject) sayNotes(c *cli.Context) {
-	files := slices.Concat(p.options.Files, p.result.EnvFiles, []string{p.overlay})
-	p.tell(c, "project "+p.result.Project+", from "+strings.TrimSuffix(strings.Join(files, ", "), ", "))
-	for _, line := range p.result.NoteLines(c.Bool("all-notes")) {
+	files := slices.Concat(p.Options.Files, p.Conversion.EnvFiles, []string{p.Overlay})
+	p.tell(c, "project "+p.Conversion.Project+", from "+strings.TrimSuffix(strings.Join(files, ", "), ", "))
+	for _, line := range p.Conversion.NoteLines(c.Bool("all-notes")) {
 		p.tell(c, line)
 	}
 }
 
-// publishedPorts returns the attribute publish of each service.
-func publishedPorts(set *core.Set) map[string][]string {
-	ports := map[string][]string{}
-	for _, d := range set.Services {
-		var config struct{ Publish []string }
-		_ = json.Unmarshal(d.Spec.Compute.Config, &config) // the driver's schema has checked it
-		ports[d.Name] = config.Publish
-	}
-	return ports
-}
+// readProxies returns the proxies of this user. Like Docker, it goes on without a file that it cannot read.
+func readProxies() compose.Proxies {
+	home, _ := os.UserHomeDir()
+	dir := cmp.Or(os.Getenv("DOCKER_CONFIG"), filepath.Join(home, ".docker"))
+	text, _ := textfile.Read(filepath.Join(dir, "config.json"))
+	var config struct{ Proxies map[string]compose.Proxies }
+	_ = json.Unmarshal(text, &config)
 
-// withoutTmpfs returns an image without the volumes at which a service has a tmpfs, which the overlay may have added.
-func withoutTmpfs(image core.Image, compute core.Compute) core.Image {
-	var config struct{ Tmpfs map[string]string }
-	_ = json.Unmarshal(compute.Config, &config) // the driver's schema has checked it
-	for dir := range config.Tmpfs {
-		image.Volumes = slices.DeleteFunc(image.Volumes, func(v string) bool { return v == path.Clean(dir) })
+	if own, exists := config.Proxies[cmp.Or(os.Getenv("DOCKER_HOST"), "unix:///var/run/docker.sock")]; exists {
+		return own
 	}
-	return image
+	return config.Proxies["default"]
 }

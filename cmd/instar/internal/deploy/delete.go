@@ -13,6 +13,7 @@ import (
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/core/platform/compose"
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
@@ -101,9 +102,9 @@ func pruneFlag() cli.Flag {
 
 // findDropped finds the project's services that its files do not have any more. Those of inactive profiles stay.
 func (p *composeProject) findDropped(c *cli.Context, api *client.Client, set *core.Set) error {
-	services, err := servicesOf(c.Context, api, p.result.Project)
+	services, err := servicesOf(c.Context, api, p.Conversion.Project)
 	for _, svc := range services {
-		isKnown := findDeclared(set, svc.Name) != nil || slices.Contains(p.result.Inactive, svc.Name)
+		isKnown := compose.FindDeclared(set, svc.Name) != nil || slices.Contains(p.Conversion.Inactive, svc.Name)
 		if !isKnown && !svc.Deleting {
 			p.dropped = append(p.dropped, svc.Name)
 		}

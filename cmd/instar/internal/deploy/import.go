@@ -14,10 +14,10 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
-	"github.com/instarhq/instar/cmd/instar/internal/deploy/compose"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/core/platform/compose"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/sdk/kit/english"
 	"github.com/instarhq/instar/sdk/kit/setting"

@@ -10,10 +10,11 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/cmd/instar/internal/declaration"
-	"github.com/instarhq/instar/cmd/instar/internal/deploy/compose"
 	"github.com/instarhq/instar/cmd/instar/internal/deploy/project"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/compose"
+	"github.com/instarhq/instar/core/platform/compose/localdisk"
 )
 
 func (u commands) initCommand() *cli.Command {
@@ -42,7 +43,7 @@ func (u commands) init(c *cli.Context) error {
 		}
 	}
 	programs, err := project.Detect(path)
-	composeFiles := compose.Find(path)
+	composeFiles := compose.Find(localdisk.Disk{}, path)
 	if err != nil && composeFiles != nil {
 		return ui.Failed("%s is a file of Docker Compose, which needs no declaration", composeFiles[0]).
 			WithHint("instar apply %s; or, to convert it: instar import compose %s -out deploy", composeFiles[0], path)

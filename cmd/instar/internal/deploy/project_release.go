@@ -11,6 +11,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/decide/undo"
+	"github.com/instarhq/instar/core/platform/compose"
 )
 
 // sayVersions ends the release of a project: what each service runs now, and the command that takes the project back.
@@ -83,7 +84,7 @@ func inReleaseOrder(set *core.Set) (ordered []*core.Declared) {
 	seen := map[string]bool{}
 	var add func(name string)
 	add = func(name string) {
-		d := findDeclared(set, name)
+		d := compose.FindDeclared(set, name)
 		if d == nil || seen[name] {
 			return
 		}

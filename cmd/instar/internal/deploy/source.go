@@ -194,6 +194,9 @@ func (u commands) printSource(v *core.SourceView) error {
 		row("applied", a.Commit.Short()+" "+a.Commit.Subject+" ("+a.Commit.Author+"), "+table.Ago(a.At))
 		row("signed by", a.Commit.Signer)
 		row("pruned", table.List(a.Pruned))
+		for _, note := range a.Notes {
+			row("note", note)
+		}
 	}
 	row("services", table.List(v.Status.Services))
 	row("undeclared", table.List(v.Status.Undeclared))

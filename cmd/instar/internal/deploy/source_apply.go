@@ -77,6 +77,9 @@ func (u commands) printSourcePlan(p *core.SourcePlan) error {
 		u.printIndented(p.Error)
 		return nil
 	}
+	for _, note := range p.Notes {
+		u.Say("%s %s\n", u.Style.Warn("!"), table.Clean(note))
+	}
 	for _, service := range p.Prunes {
 		u.Say("%s   %s\n", u.Style.Bold(fmt.Sprintf("service %q", service)), u.Style.Bad("will be deleted"))
 	}

@@ -15,10 +15,10 @@ import (
 	"golang.org/x/term"
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
-	"github.com/instarhq/instar/cmd/instar/internal/passwords"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/core/platform/passwords"
 )
 
 func (u commands) execCommand() *cli.Command {

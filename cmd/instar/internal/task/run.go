@@ -13,11 +13,11 @@ import (
 	"golang.org/x/term"
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
-	"github.com/instarhq/instar/cmd/instar/internal/passwords"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/core/platform/passwords"
 )
 
 const passwordWarning = "the command seems to have a password (%s); the audit log keeps it for ever"

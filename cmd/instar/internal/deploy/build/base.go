@@ -14,8 +14,8 @@ import (
 
 	"github.com/distribution/reference"
 
-	"github.com/instarhq/instar/cmd/instar/internal/deploy/dockerfile"
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/dockerfile"
 )
 
 // Base is an image that a build reads.

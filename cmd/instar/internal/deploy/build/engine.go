@@ -18,7 +18,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/instarhq/instar/cmd/instar/internal/deploy/dockerfile"
+	"github.com/instarhq/instar/core/platform/dockerfile"
 )
 
 // answerLimit is how long the engine may take to describe itself, or an image.

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/compose"
 	"github.com/instarhq/instar/core/spec"
 )
 
@@ -34,16 +35,10 @@ const (
 	inputsLabel = "com.github.instarhq.inputs"
 )
 
-// Extras are the settings of a compose file that a build block does not have.
-type Extras struct {
-	Flags  []string          // of docker build
-	Values map[string]string // of the variables of secrets; the others come from the environment
-}
-
 // Job is the build of one image.
 type Job struct {
 	core.Build
-	Extras
+	compose.BuildExtras
 	Tag          string
 	Architecture string // empty: that of the engine
 }

@@ -16,9 +16,9 @@ import (
 
 	"golang.org/x/crypto/scrypt"
 
-	"github.com/instarhq/instar/cmd/instar/internal/deploy/dockerfile"
-	"github.com/instarhq/instar/cmd/instar/internal/passwords"
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/dockerfile"
+	"github.com/instarhq/instar/core/platform/passwords"
 	"github.com/instarhq/instar/core/spec"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/instarhq/instar/cmd/instar/internal/deploy/dockerfile"
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/dockerfile"
 )
 
 const project = `umask 022; mkdir -p src logs; echo 1 >src/app; echo 1 >README; ln -s src link

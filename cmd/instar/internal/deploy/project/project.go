@@ -13,8 +13,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/instarhq/instar/cmd/instar/internal/deploy/dockerfile"
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/dockerfile"
 	"github.com/instarhq/instar/sdk/textfile"
 )
 

@@ -3,7 +3,6 @@ package compose
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -53,6 +52,9 @@ func (v *volume) owner() *service {
 
 // mounts returns the volumes of a service with those of volumes_from. Anonymous ones get an id.
 func (c *converter) mounts(s *service) []types.ServiceVolumeConfig {
+	if !c.budget().spend(4 * costOfStep * (1 + len(s.Volumes))) { // volumes_from can multiply the work
+		return nil
+	}
 	all := slices.Clone(s.Volumes)
 	for i, m := range all {
 		if m.Type == types.VolumeTypeVolume && m.Source == "" {
@@ -85,11 +87,14 @@ func (c *converter) findVolumes() {
 			switch {
 			case m.Type == types.VolumeTypeTmpfs || m.Type == types.VolumeTypeBind && c.isBoundFile(m), isRootOfNode(m):
 				continue
+			case c.isFolderOfCommit(m):
+				continue
 			case m.Type == types.VolumeTypeBind && windowsPathRE.MatchString(m.Source):
 				c.noteBroken(at, "not converted: add a volume whose source is a directory of the node")
 				continue
 			case m.Type == types.VolumeTypeBind:
 				want.id, want.source, want.mustExist = c.onNode(m.Source), c.onNode(m.Source), c.mustExist(s, m)
+				c.refuseNodePath(s, m)
 				if c.isInProject(m.Source) && !m.ReadOnly {
 					c.noteSource(want.source, at,
 						"it stays a directory of the node, without snapshots, moves and failover. For those, give its "+
@@ -126,8 +131,11 @@ func (c *converter) mustExist(s *service, m types.ServiceVolumeConfig) bool {
 		}
 	}
 
-	files, _ := os.ReadDir(c.absolute(m.Source)) // it may be only on the node
 	isRefused := m.Bind != nil && !bool(m.Bind.CreateHostPath)
+	if c.isCommit() { // its folder has only placeholders, or it would be no volume
+		return isRefused
+	}
+	files, _ := c.Disk.List(c.absolute(m.Source)) // it may be only on the node
 	hasFiles := len(files) > 0 && c.isInProject(m.Source)
 	return isRefused || hasFiles
 }
@@ -145,7 +153,7 @@ var (
 
 // absolute returns a bound path as one of this machine.
 func (c *converter) absolute(source string) string {
-	return filepath.ToSlash(joinPath(c.project.WorkingDir, source))
+	return filepath.ToSlash(c.disk.joinPath(c.project.WorkingDir, source))
 }
 
 // sourceOf returns the source of a named volume, or nothing if instar can manage it. Then it sets adopt.
@@ -159,6 +167,7 @@ func (c *converter) sourceOf(v *volume) string {
 		v.adopt = core.ComposeVolume + c.project.Name + "/" + v.owner().Name
 		return ""
 	case strings.Contains(config.DriverOpts["o"], "bind") && config.DriverOpts["device"] != "":
+		c.refuseNodePath(use.service, types.ServiceVolumeConfig{Source: config.DriverOpts["device"], Target: use.mount.Target})
 		return c.onNode(config.DriverOpts["device"])
 	case len(config.DriverOpts) > 0 || cmp.Or(config.Driver, "local") != "local":
 		v.mustExist = true

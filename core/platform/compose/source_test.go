@@ -138,7 +138,7 @@ func TestFilesInTheEncodingsOfEditors(t *testing.T) {
 				check(os.WriteFile(file, encode(strings.ReplaceAll(text, "\n", "\r\n")), 0o600))
 			}
 
-			o := Options{Name: "shop", IsSource: true}
+			o := Options{Disk: machine, Name: "shop", IsSource: true}
 			check(o.FindIn(".", ""))
 			r, err := Import(t.Context(), o)
 			check(err)

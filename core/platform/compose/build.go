@@ -10,10 +10,15 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
-	"github.com/instarhq/instar/cmd/instar/internal/deploy/build"
-	"github.com/instarhq/instar/cmd/instar/internal/deploy/dockerfile"
+	"github.com/instarhq/instar/core/platform/dockerfile"
 	"github.com/instarhq/instar/core/spec"
 )
+
+// BuildExtras are the settings of a compose file that a build block does not have.
+type BuildExtras struct {
+	Flags  []string          // of docker build
+	Values map[string]string // of the variables of secrets; the others come from the environment
+}
 
 // writeArtifact names the image of a service, and says how to build it.
 func (c *converter) writeArtifact(s *service) {
@@ -88,7 +93,7 @@ func (c *converter) writeBuild(s *service, b *block) {
 	}
 	b.set("args", object(args, func(expression string) string { return expression }))
 
-	extras := build.Extras{Values: map[string]string{}}
+	extras := BuildExtras{Values: map[string]string{}}
 	for _, use := range from.Secrets {
 		secret, inner := c.project.Secrets[use.Source], b.add("secret", cmp.Or(use.Target, use.Source))
 		if secret.Environment == "" {
@@ -111,7 +116,7 @@ func (c *converter) writeBuild(s *service, b *block) {
 // exposedByBuild returns the TCP ports that the Dockerfile will give to an image.
 func (c *converter) exposedByBuild(s *service) (ports []int) {
 	from := s.Build
-	text := cmp.Or(from.DockerfileInline, readSmall(joinPath(joinPath(c.dir, from.Context), from.Dockerfile)))
+	text := cmp.Or(from.DockerfileInline, c.disk.readSmall(c.disk.joinPath(c.disk.joinPath(c.dir, from.Context), from.Dockerfile)))
 	file, err := dockerfile.Parse(text, dockerfile.Options{Target: from.Target, Args: from.Args.ToMapping()})
 	if err != nil {
 		return nil // the build reports that
@@ -145,11 +150,11 @@ func (c *converter) pathFromOut(file string) string {
 	if strings.HasPrefix(file, "~/") || filepath.IsAbs(file) {
 		return file
 	}
-	return relativePath(c.Out, c.absolute(file))
+	return c.disk.relativePath(c.Out, c.absolute(file))
 }
 
 // addBuildFlags converts the keys that a build block does not have.
-func (c *converter) addBuildFlags(s *service, to *build.Extras) {
+func (c *converter) addBuildFlags(s *service, to *BuildExtras) {
 	from := s.Build
 	add := func(flag string, values ...string) {
 		for _, value := range values {

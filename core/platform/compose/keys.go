@@ -155,7 +155,11 @@ func (c *converter) noteKeys() {
 		}
 	}
 	for name, s := range inOrder(c.project.DisabledServices) {
-		c.note(key{"services", name, "profiles"}, "the service is left out. To get it, add -profile %s", s.Profiles[0])
+		remedy := "the service is left out. To get it, add -profile %s"
+		if c.isCommit() {
+			remedy = "the service is left out. To get it, add %q to the profiles of the source"
+		}
+		c.note(key{"services", name, "profiles"}, remedy, s.Profiles[0])
 		c.result.Inactive = append(c.result.Inactive, namespace{}.inProject(c.prefix, name))
 	}
 	seen := map[string]bool{"PWD": true, "COMPOSE_PROJECT_NAME": true}
@@ -175,6 +179,7 @@ func (c *converter) noteKeys() {
 			}
 		} else if c.contains(c.mark(e.value.Value, c.env.Resolve), isUnset) {
 			c.noteAt(e, Broken, "a variable has no value, so it is empty here%s", c.unsetBelow(e.key))
+			c.refuse(e, "a variable has no value%s", c.unsetBelow(e.key))
 			continue
 		}
 		names = slices.DeleteFunc(names, func(name string) bool { return seen[name] })

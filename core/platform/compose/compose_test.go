@@ -11,7 +11,11 @@ import (
 	"testing"
 
 	"github.com/rogpeppe/go-internal/txtar"
+
+	"github.com/instarhq/instar/core/platform/compose/localdisk"
 )
+
+var machine = disk{localdisk.Disk{}}
 
 // importFiles imports the project shop from an archive, whose comment is compose.yaml.
 func importFiles(t *testing.T, archive string, o Options) (*Result, error) {
@@ -23,7 +27,8 @@ func importFiles(t *testing.T, archive string, o Options) (*Result, error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.Files, o.Out, o.Name = Find("."), ".", "shop"
+	o.Disk = machine
+	o.Files, o.Out, o.Name = Find(machine, "."), ".", "shop"
 	return Import(t.Context(), o)
 }
 
@@ -35,7 +40,7 @@ func TestProjects(t *testing.T) {
 		t.Fatal("no files:", err)
 	}
 	for _, file := range files {
-		archive := readSmall(file)
+		archive := machine.readSmall(file)
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			r, err := importFiles(t, archive, Options{})
 			if err != nil {
@@ -46,7 +51,7 @@ func TestProjects(t *testing.T) {
 				t.Error(err)
 			}
 			got := strings.Join(strings.Fields(string(r.HCL)+fmt.Sprint(r.Notes)), " ")
-			for line := range strings.Lines(readSmall("want")) {
+			for line := range strings.Lines(machine.readSmall("want")) {
 				text, isUnwanted := strings.CutPrefix(strings.TrimSpace(line), "! ")
 				if strings.Contains(got, text) == isUnwanted {
 					t.Errorf("want %s", line)
@@ -55,7 +60,7 @@ func TestProjects(t *testing.T) {
 			if t.Failed() {
 				t.Log(string(r.HCL))
 			}
-			compareTexts(t, Find(".")...)
+			compareTexts(t, Find(machine, ".")...)
 			wantSameFromWindows(t, r)
 		})
 	}
@@ -67,12 +72,12 @@ func wantSameFromWindows(t *testing.T, want *Result) {
 		if err != nil || !strings.HasSuffix(file, ".yaml") && !strings.HasSuffix(file, ".env") {
 			return err
 		}
-		return os.WriteFile(file, []byte("\uFEFF"+strings.ReplaceAll(readSmall(file), "\n", "\r\n")), 0o600)
+		return os.WriteFile(file, []byte("\uFEFF"+strings.ReplaceAll(machine.readSmall(file), "\n", "\r\n")), 0o600)
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, err := Import(t.Context(), Options{Files: Find("."), Out: ".", Name: "shop"})
+	got, err := Import(t.Context(), Options{Disk: machine, Files: Find(machine, "."), Out: ".", Name: "shop"})
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("another result with a BOM and CRLF: %v", err)
 	}

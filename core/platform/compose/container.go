@@ -22,7 +22,7 @@ const maxGPUs = 64
 func (c *converter) readLabels(s *service) error {
 	labels := types.Labels{}
 	for _, file := range s.LabelFiles {
-		err := readEnvFile(labels, joinPath(c.dir, file), "", c.env.Resolve)
+		err := c.readEnvFile(labels, c.disk.joinPath(c.dir, file), "", c.env.Resolve)
 		if err != nil {
 			return c.positions.find(s.key("label_file")).errorf("%w", err)
 		}

@@ -21,7 +21,7 @@ import (
 	"github.com/instarhq/instar/core/spec"
 )
 
-var collection = flag.String("collection", "../../../../../e2e/testdata/compose",
+var collection = flag.String("collection", "../../../e2e/testdata/compose",
 	"a folder with compose files, which are imported but never run")
 
 // evaluate writes the declaration, and returns its set with the examples for required variables.
@@ -62,12 +62,12 @@ func TestCollection(t *testing.T) {
 	var total, valid int
 	var slowest time.Duration
 	err := filepath.WalkDir(*collection, func(file string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(file, "ml") || !strings.Contains("\n"+readSmall(file), "\nservices:") {
+		if err != nil || !strings.HasSuffix(file, "ml") || !strings.Contains("\n"+machine.readSmall(file), "\nservices:") {
 			return err
 		}
 		total++
 		began := time.Now()
-		r, err := Import(t.Context(), Options{Files: []string{file}, Out: t.TempDir(), Name: "app"})
+		r, err := Import(t.Context(), Options{Disk: machine, Files: []string{file}, Out: t.TempDir(), Name: "app"})
 		if err == nil {
 			_, err = evaluate(r)
 		}
@@ -90,7 +90,7 @@ func TestCollection(t *testing.T) {
 func compareTexts(t *testing.T, files ...string) {
 	t.Helper()
 	file := files[0]
-	o := Options{Files: files, Out: t.TempDir(), Name: "app", Variables: map[string]string{}}
+	o := Options{Disk: machine, Files: files, Out: t.TempDir(), Name: "app", Variables: map[string]string{}}
 	in, err := load(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"sort"
@@ -15,8 +14,6 @@ import (
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v3"
-
-	"github.com/instarhq/instar/sdk/textfile"
 )
 
 // maxEntries stops aliases that multiply. maxDepth is more than any key of Compose has.
@@ -50,21 +47,20 @@ type entry struct {
 	value *yaml.Node
 }
 
+func (e entry) place() string { return fmt.Sprintf("%s:%d", e.file, e.line) }
+
 func (e entry) errorf(format string, args ...any) error {
 	return fmt.Errorf("%s:%d: %s: %w", e.file, e.line, e.key, fmt.Errorf(format, args...))
 }
 
 // positions knows where keys stand, which compose-go does not keep.
 type positions struct {
+	disk    disk
+	budget  *budget
 	env     types.Mapping
 	entries []entry // later ones win
 	files   map[string][]*yaml.Node
 	visits  int
-}
-
-func readText(file string) ([]byte, error) {
-	text, err := textfile.Read(file)
-	return textfile.Lines(text), err
 }
 
 // parse returns the documents of a file.
@@ -72,7 +68,7 @@ func (p *positions) parse(file string) ([]*yaml.Node, error) {
 	if p.files[file] != nil {
 		return p.files[file], nil
 	}
-	text, err := readText(file)
+	text, err := p.disk.readText(file)
 	if err != nil {
 		return nil, err
 	}
@@ -161,6 +157,12 @@ func (p *positions) walk(file string, at key, n *yaml.Node, hops int) error {
 	if p.visits > maxEntries {
 		return fmt.Errorf("%s:%d: the files have more than %d values with their aliases", file, n.Line, maxEntries)
 	}
+	if p.budget != nil && p.visits > maxCommitEntries {
+		p.budget.exceed(fmt.Errorf("it has more than %d values with its aliases", maxCommitEntries))
+	}
+	if !p.budget.spend(len(n.Value)) {
+		return p.budget.exceeded()
+	}
 	if len(at) > maxDepth || hops > maxDepth {
 		return nil // the loader reports cycles
 	}
@@ -186,17 +188,20 @@ func (p *positions) walk(file string, at key, n *yaml.Node, hops int) error {
 // walkInherited indexes what a node gets by include, extends and <<. The loader reports missing files.
 func (p *positions) walkInherited(file string, at key, n *yaml.Node, hops int) (err error) {
 	beside := func(name string) string {
+		if p.budget != nil {
+			return "" // a commit may name no other compose file
+		}
 		name, _ = template.Substitute(name, p.env.Resolve)
-		return joinPath(filepath.Dir(file), name)
+		return p.disk.joinPath(filepath.Dir(file), name)
 	}
 	isIncluded := at.String() == "include" || at.String() == "include.path"
-	if isIncluded && isFile(beside(n.Value)) && p.files[beside(n.Value)] == nil {
+	if isIncluded && p.disk.isFile(beside(n.Value)) && p.files[beside(n.Value)] == nil {
 		return p.add(beside(n.Value))
 	}
 	extends := child(n, "extends")
 	if len(at) == 2 && !extends.IsZero() {
 		other := beside(child(extends, "file").Value)
-		if !isFile(other) {
+		if !p.disk.isFile(other) {
 			other = file
 		}
 		var documents []*yaml.Node
@@ -220,7 +225,7 @@ func (p *positions) walkInherited(file string, at key, n *yaml.Node, hops int) (
 
 // find returns the entry of a key, or of its nearest parent. A name below a list finds the element that contains it.
 func (p *positions) find(k key) entry {
-	for ; len(k) > 0; k = k[:len(k)-1] {
+	for ; len(k) > 0 && p.budget.spend(len(p.entries)/16); k = k[:len(k)-1] {
 		list, name := k[:len(k)-1].with(item), k[len(k)-1]
 		var similar entry
 		for _, e := range slices.Backward(p.entries) {
@@ -237,21 +242,4 @@ func (p *positions) find(k key) entry {
 		}
 	}
 	return p.entries[0]
-}
-
-// joinPath returns a path of a compose file as seen from the working directory.
-func joinPath(dir, name string) string {
-	home, err := os.UserHomeDir()
-	if err == nil && strings.HasPrefix(name+"/", "~/") {
-		return filepath.Join(home, name[1:])
-	}
-	if filepath.IsAbs(name) {
-		return filepath.Clean(name)
-	}
-	return filepath.Join(dir, name)
-}
-
-func isFile(name string) bool {
-	info, err := os.Stat(name)
-	return err == nil && info.Mode().IsRegular()
 }

@@ -1,22 +1,14 @@
 package compose
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 )
 
 func TestNoteAboutProxiesWorksWhenPasted(t *testing.T) {
-	dir := t.TempDir()
-	t.Setenv("DOCKER_CONFIG", dir)
-	const config = `{"proxies": {"default": {"httpProxy": "http://p:3128", "httpsProxy": "http://u:hidden@p:3128"}}}`
-	if err := os.WriteFile(filepath.Join(dir, "config.json"), []byte("\ufeff"+config), 0o600); err != nil {
-		t.Fatal(err)
-	}
-
+	proxies := Proxies{HTTPProxy: "http://p:3128", HTTPSProxy: "http://u:hidden@p:3128"}
 	advice := func(more string) string {
-		r, err := importFiles(t, "services:\n  web:\n    image: web\n    "+more+"\n", Options{Proxies: ReadProxies()})
+		r, err := importFiles(t, "services:\n  web:\n    image: web\n    "+more+"\n", Options{Proxies: proxies})
 		if err != nil {
 			t.Fatal(err)
 		}

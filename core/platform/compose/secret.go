@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/instarhq/instar/cmd/instar/internal/passwords"
+	"github.com/instarhq/instar/core/platform/passwords"
 )
 
 // Secret is a secret of the declaration.
@@ -100,6 +100,8 @@ func (c *converter) concealEnv(s *service, name, value string) {
 	switch {
 	case !passwords.IsName(name):
 		s.env[name] = c.conceal(value, false)
+	case isOnly && c.lacksPassword(ref):
+		s.env[name] = c.password(name, value)
 	case isOnly && ref.value == "" && (ref.presence == known || ref.presence == omitted):
 		s.env[name] = ""
 		if ref.presence == omitted {
@@ -129,6 +131,8 @@ func (c *converter) password(name, value string) string {
 	switch {
 	case ref.isSecret || passwords.IsSwitch(ref.value):
 		return value
+	case c.lacksPassword(ref):
+		ref.presence = blank
 	case ref.value == "" && ref.presence == known:
 		return ""
 	}

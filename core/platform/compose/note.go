@@ -100,7 +100,7 @@ func (c *converter) noteAt(e entry, rank Rank, format string, args ...any) {
 		n.service = e.key[1]
 	}
 
-	if !slices.Contains(c.result.Notes, n) {
+	if c.budget().spend(len(c.result.Notes)) && !slices.Contains(c.result.Notes, n) {
 		c.result.Notes = append(c.result.Notes, n)
 	}
 }

@@ -3,11 +3,15 @@
 // compose-go loads and merges the files (load.go). Variables pass it as markers in the texts (reference.go). The
 // converter first learns what concerns several services: passwords, tasks, volumes and ports. Then it writes one
 // service after the other. Every key is converted, or gets a note with its position (keys.go).
+//
+// project.go has the passes of a project whose files stay its source. The client runs them on the files of its machine,
+// and the leader on those of a commit (commit.go). So all files are read through a Disk.
 package compose
 
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,12 +19,12 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/hashicorp/hcl/v2/hclwrite"
 
-	"github.com/instarhq/instar/cmd/instar/internal/deploy/build"
 	"github.com/instarhq/instar/core"
 )
 
 // Options say what to import.
 type Options struct {
+	Disk        Disk
 	Files       []string // at least one; later ones override
 	Out         string   // the directory of the declaration
 	Name        string   // of the project; default: as in Compose
@@ -29,7 +33,7 @@ type Options struct {
 	Variables   map[string]string // they override EnvFiles
 	KeepVolumes bool              // use the engine's volumes with their data
 	NodeDir     string            // the directory of the project on the node; default: that of the files
-	Proxies     Proxies           // see ReadProxies
+	Proxies     Proxies           // of the client's user
 
 	// IsSource: the files are converted for each apply, and no user edits the declaration.
 	IsSource  bool
@@ -58,12 +62,14 @@ type Result struct {
 	EnvFiles []string `json:"-"` // that were read
 	Unnamed  []string `json:"-"` // the services that would keep a host name of Options.Hostnames
 
-	ComposeName string                  `json:"-"` // of the project, as Compose spells it
-	Builds      map[string]build.Extras `json:"-"` // by service
+	ComposeName string                 `json:"-"` // of the project, as Compose spells it
+	Builds      map[string]BuildExtras `json:"-"` // by service
 	// Awaited has, for each one-shot service that is no task of another one, the services that wait for it.
 	Awaited map[string][]string `json:"-"`
 
 	variables []string // that the files use
+	// These have positions such as "compose.yaml:7", by the names in the declaration.
+	placeOfService, placeOfBuild, placeOfSecret map[string]string
 }
 
 // converter is the state of one import.
@@ -82,6 +88,7 @@ type converter struct {
 	volumes   []*volume
 	listeners []listener
 	allowed   map[string][]string // what nodes must allow, by attribute
+	refusals  []string            // of a commit
 
 	serviceNames, variableNames, secretNames, configNames, routeNames namespace
 }
@@ -118,6 +125,19 @@ func (s *service) hasReplicas() bool { return s.GetScale() > 1 || s.isGlobal() }
 
 // Import converts compose files. It writes nothing.
 func Import(ctx context.Context, o Options) (*Result, error) {
+	if o.isCommit() {
+		o.budget().spent.Store(0)
+	}
+	result, err := convert(ctx, o)
+
+	// What was left out for the limits causes other errors, which would mislead.
+	if exceeded := o.budget().exceeded(); exceeded != nil {
+		return nil, fmt.Errorf("%s: %w", o.Files[0], exceeded)
+	}
+	return result, err
+}
+
+func convert(ctx context.Context, o Options) (*Result, error) {
 	in, err := load(ctx, o)
 	if err != nil {
 		return nil, err
@@ -130,7 +150,7 @@ func Import(ctx context.Context, o Options) (*Result, error) {
 	}
 	c.result = Result{File: filepath.Join(o.Out, c.prefix+".hcl"), Required: map[string]string{}}
 	c.result.Project, c.result.EnvFiles = c.prefix, in.EnvFiles
-	c.result.ComposeName, c.result.Builds = in.project.Name, map[string]build.Extras{}
+	c.result.ComposeName, c.result.Builds = in.project.Name, map[string]BuildExtras{}
 	err = c.readServices()
 	if err != nil {
 		return nil, err
@@ -156,7 +176,29 @@ func Import(ctx context.Context, o Options) (*Result, error) {
 	c.noteCutValues()
 	c.noteOverlay()
 	c.writeFile(locals)
+	c.notePlaces()
+	if err := c.failure(); err != nil {
+		return nil, err
+	}
 	return &c.result, nil
+}
+
+// notePlaces keeps the positions with which the leader explains a refusal.
+func (c *converter) notePlaces() {
+	if !c.isCommit() {
+		return
+	}
+	r := &c.result
+	r.placeOfService = map[string]string{}
+	r.placeOfBuild = map[string]string{}
+	r.placeOfSecret = map[string]string{}
+	for _, s := range c.services {
+		r.placeOfService[s.name] = c.positions.find(s.key()).place()
+		r.placeOfBuild[s.name] = c.positions.find(s.key("build")).place()
+	}
+	for _, s := range c.secrets {
+		r.placeOfSecret[s.Name] = c.entryWith("", s).place()
+	}
 }
 
 func (c *converter) readServices() error {
@@ -236,7 +278,7 @@ func (c *converter) writeFile(locals *block) {
 	slices.SortStableFunc(r.Notes, compareNotes)
 	head := comment("Imported from " + strings.Join(each(c.Files, filepath.Base), ", ") + ".")
 	for _, n := range r.Notes {
-		n.File = relativePath(c.dir, n.File)
+		n.File = c.disk.relativePath(c.dir, n.File)
 		s := c.service(n.service)
 		if s == nil {
 			head += comment(n.String())
@@ -268,15 +310,4 @@ func (c *converter) writeFile(locals *block) {
 		blocks, r.Services = append(blocks, s.block), append(r.Services, s.name)
 	}
 	r.HCL = hclwrite.Format([]byte(head + "\n" + paragraphs(each(blocks, (*block).String)) + "\n"))
-}
-
-// relativePath returns a file as seen from a directory, or else its absolute path.
-func relativePath(dir, file string) string {
-	dir, _ = filepath.Abs(dir) // the loader has got the working directory
-	file, _ = filepath.Abs(file)
-	relative, err := filepath.Rel(dir, file)
-	if err != nil {
-		return file
-	}
-	return filepath.ToSlash(relative)
 }

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/instarhq/instar/cmd/instar/internal/passwords"
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/passwords"
 )
 
 // Coolify generates the values of variables with such names. An address in environment also asks for a route.
@@ -28,7 +28,7 @@ type coolifyRoute struct {
 // readCoolify gives the variables of a template the meaning that they have in Coolify.
 func (c *converter) readCoolify() {
 	if !slices.ContainsFunc(c.all, func(r reference) bool { return coolifyRE.MatchString(r.name) }) &&
-		!coolifyPortRE.MatchString(readSmall(c.Files[0])) {
+		!coolifyPortRE.MatchString(c.disk.readSmall(c.Files[0])) {
 		return
 	}
 	defaults := map[string]string{} // one default holds for all uses
@@ -91,7 +91,7 @@ func (c *converter) coolifyHost(name string) string {
 func (c *converter) findCoolifyPorts(s *service) {
 	for i := range s.coolifyRoutes {
 		r := &s.coolifyRoutes[i]
-		header := coolifyPortRE.FindStringSubmatch(readSmall(c.Files[0]))
+		header := coolifyPortRE.FindStringSubmatch(c.disk.readSmall(c.Files[0]))
 		web := first(s.ports, func(p *port) bool { return p.isHTTP })
 		switch {
 		case r.port != 0:

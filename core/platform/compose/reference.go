@@ -10,7 +10,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
 
-	"github.com/instarhq/instar/cmd/instar/internal/passwords"
+	"github.com/instarhq/instar/core/platform/passwords"
 )
 
 // A marked text has markers where the declaration has a variable or a secret. A marker is the number of a reference

@@ -1,33 +1,13 @@
 package compose
 
 import (
-	"cmp"
-	"encoding/json"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
-
-	"github.com/instarhq/instar/sdk/textfile"
 )
 
 // Proxies are those in the config.json of Docker's client, which Compose gives to each container. An import only tells
 // of them: the declaration must not depend on the machine that applies it.
 type Proxies struct{ HTTPProxy, HTTPSProxy, FTPProxy, AllProxy, NoProxy string }
-
-// ReadProxies returns the proxies of this user. Like Docker, it goes on without a file that it cannot read.
-func ReadProxies() Proxies {
-	home, _ := os.UserHomeDir()
-	dir := cmp.Or(os.Getenv("DOCKER_CONFIG"), filepath.Join(home, ".docker"))
-	text, _ := textfile.Read(filepath.Join(dir, "config.json"))
-	var config struct{ Proxies map[string]Proxies }
-	_ = json.Unmarshal(text, &config)
-
-	if own, exists := config.Proxies[cmp.Or(os.Getenv("DOCKER_HOST"), "unix:///var/run/docker.sock")]; exists {
-		return own
-	}
-	return config.Proxies["default"]
-}
 
 // noteProxies names the variables that each service would have had.
 func (c *converter) noteProxies() {

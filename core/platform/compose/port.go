@@ -182,7 +182,7 @@ func (c *converter) findOwnPorts(s *service) {
 		}
 	}
 	if s.Build != nil && len(s.ports) == 0 {
-		dockerfile := readSmall(joinPath(joinPath(c.dir, s.Build.Context), s.Build.Dockerfile))
+		dockerfile := c.disk.readSmall(c.disk.joinPath(c.disk.joinPath(c.dir, s.Build.Context), s.Build.Dockerfile))
 		for _, m := range exposeRE.FindAllStringSubmatch(dockerfile, -1) {
 			for text := range strings.FieldsSeq(m[1]) {
 				s.addPort(port{number: portNumber(strings.TrimSuffix(text, "/tcp"))})

@@ -115,13 +115,16 @@ func (c *converter) noteBlankVariables() {
 // "variable", which is often the end of a password with a $.
 func (c *converter) noteCutValues() {
 	for _, v := range c.unset {
-		text, _ := readText(v.file) // the loader reports an unreadable file
+		text, _ := c.disk.readText(v.file) // the loader reports an unreadable file
 		use := regexp.MustCompile(fmt.Sprintf(`(?m)^(?:export )?([\w.-]+) *[=:].*\$(%s\b|\{%[1]s\})`,
 			regexp.QuoteMeta(v.name)))
 		for _, at := range use.FindAllSubmatchIndex(text, -1) {
 			line := strings.Count(string(text[:at[0]]), "\n") + 1
 			c.noteAt(entry{file: v.file, line: line, key: key{string(text[at[2]:at[3]])}}, Broken,
 				"a part is MISSING, because a $ begins a variable without a value. To keep the $, use single quotes")
+			c.refuse(entry{file: v.file, line: line, key: key{string(text[at[2]:at[3]])}},
+				"a $ begins a variable without a value. To keep the $, use single quotes. A secret of the cluster can be "+
+					"used only in the compose file")
 		}
 	}
 }
@@ -134,7 +137,7 @@ func (c *converter) readEnv(s *service) error {
 	for _, file := range s.EnvFiles {
 		at := s.key("env_file")
 		var unset []string
-		err := readEnvFile(s.env, joinPath(c.dir, file.Path), file.Format, func(name string) (string, bool) {
+		err := c.readEnvFile(s.env, c.disk.joinPath(c.dir, file.Path), file.Format, func(name string) (string, bool) {
 			value, isSet := c.env[name]
 			switch {
 			case value != "":
@@ -151,11 +154,15 @@ func (c *converter) readEnv(s *service) error {
 		case errors.Is(err, fs.ErrNotExist):
 			c.noteBroken(at, "%s does not exist, so its variables are MISSING. Create it",
 				file.Path)
+			c.refuse(c.entryOf(at), "the commit does not have %s, so its variables would be missing. List them under "+
+				"environment, each password as ${NAME}", file.Path)
 		case err != nil:
 			return c.positions.find(at).errorf("%w", err)
 		case slices.ContainsFunc(unset, func(name string) bool { return s.env[name] == "" }):
 			// They are not named, because the "variable" is often the end of a password with a $.
 			c.note(at, "%s uses variables without a value. If they come from the shell, pass them with -var", file.Path)
+			c.refuse(c.entryOf(at), "%s uses variables without a value. A secret of the cluster can be used only in the "+
+				"compose file", file.Path)
 		}
 	}
 	for name, value := range s.Environment {

@@ -1,14 +1,11 @@
 package compose
 
 import (
-	"archive/tar"
 	"cmp"
 	"fmt"
-	"os"
 	"path"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -35,27 +32,15 @@ var (
 // config is a config of the declaration.
 type config struct{ name, attribute, data string }
 
-// readSmall returns the content of a file that fits into a config, or nothing.
-func readSmall(file string) string {
-	if !isFile(file) {
-		return ""
-	}
-	data, err := textfile.ReadBytes(file, maxConfig)
-	if err != nil {
-		return ""
-	}
-	return string(data)
-}
-
 func (c *converter) isBoundFile(m types.ServiceVolumeConfig) bool {
-	info, err := os.Stat(c.absolute(m.Source))
+	mode, err := c.Disk.Mode(c.absolute(m.Source))
 	switch {
 	case m.Extensions["x-content"] != nil:
 		return true
 	case m.Extensions["x-is_directory"] == true || m.Extensions["x-isDirectory"] == true:
 		return false
 	case err == nil:
-		return !info.IsDir()
+		return !mode.IsDir()
 	}
 	return fileNameRE.MatchString(m.Source) || fileNameRE.MatchString(m.Target)
 }
@@ -71,20 +56,20 @@ func (c *converter) fileTexts(s *service) (all []string) {
 	for _, m := range s.Volumes {
 		if m.Type == types.VolumeTypeBind && c.isInProject(m.Source) {
 			content, _ := m.Extensions["x-content"].(string)
-			all, dirs = append(all, content, readSmall(c.absolute(m.Source))), append(dirs, c.absolute(m.Source))
+			all, dirs = append(all, content, c.disk.readSmall(c.absolute(m.Source))), append(dirs, c.absolute(m.Source))
 		}
 	}
 	for _, use := range s.Configs {
-		all = append(all, c.project.Configs[use.Source].Content, readSmall(c.absolute(c.project.Configs[use.Source].File)))
+		all = append(all, c.project.Configs[use.Source].Content, c.disk.readSmall(c.absolute(c.project.Configs[use.Source].File)))
 	}
 	if s.Build != nil {
 		dirs = append(dirs, c.absolute(s.Build.Context))
 	}
 	for _, dir := range dirs {
-		files, _ := os.ReadDir(dir) // it may be a file, or only on the node
-		for _, f := range files {
-			if settingsFileRE.MatchString(f.Name()) {
-				all = append(all, readSmall(filepath.Join(dir, f.Name())))
+		names, _ := c.Disk.List(dir) // it may be a file, or only on the node
+		for _, name := range names {
+			if settingsFileRE.MatchString(name) {
+				all = append(all, c.disk.readSmall(filepath.Join(dir, name)))
 			}
 		}
 	}
@@ -121,6 +106,9 @@ func (c *converter) writeFiles(s *service) {
 		if m.Type == types.VolumeTypeBind && c.isBoundFile(m) && !c.mountBound(s, m) {
 			nodeFiles = append(nodeFiles, c.nodeFile(s, m))
 		}
+		if c.isFolderOfCommit(m) {
+			c.mountFolder(s, m)
+		}
 		if isRootOfNode(m) {
 			nodeFiles = append(nodeFiles, c.nodeFile(s, m))
 		}
@@ -138,7 +126,7 @@ func (c *converter) writeFiles(s *service) {
 			c.mountText(s, use.Source, target, c.mark("${"+f.Environment+"?}", c.env.Resolve), isProgram)
 		case f.File == "" && !bool(f.External):
 			c.mountText(s, use.Source, target, f.Content, isProgram)
-		case isFile(c.absolute(f.File)):
+		case c.disk.isFile(c.absolute(f.File)):
 			c.mountFile(s, c.absolute(f.File), target, isProgram)
 		default:
 			v := c.require(use.Source+" config", "string", "the content of the config", "example")
@@ -149,17 +137,17 @@ func (c *converter) writeFiles(s *service) {
 	for _, use := range s.Secrets {
 		f, target := c.project.Secrets[use.Source], cmp.Or(use.Target, use.Source)
 		secret := Secret{Origin: cmp.Or(f.Environment, use.Source), Value: f.Content}
-		switch content := readSmall(c.absolute(f.File)); {
+		switch content := c.disk.readSmall(c.absolute(f.File)); {
 		case !utf8.ValidString(content): // apply reads only text
 			secret.Value = content
 		case content != "":
-			secret.file = relativePath(c.Out, c.absolute(f.File))
+			secret.file = c.disk.relativePath(c.Out, c.absolute(f.File))
 		}
 		if !path.IsAbs(target) {
 			target = "/run/secrets/" + target
 		}
 		c.mountSecret(s, secret, target)
-		if isFile(c.absolute(f.File)) {
+		if c.isCommit() || c.disk.isFile(c.absolute(f.File)) {
 			c.keepPermissions(s, c.absolute(f.File), target)
 		}
 	}
@@ -175,20 +163,23 @@ func idOf(text string) uint64 {
 // keepPermissions gives a mounted file the owner and the mode that it has in the project. It reports false if those of
 // this machine say nothing about the node.
 func (c *converter) keepPermissions(s *service, file, target string) bool {
-	info, err := os.Stat(file)
+	if c.isCommit() {
+		return c.keepStoredPermissions(s, file, target)
+	}
+	mode, err := c.Disk.Mode(file)
 	if err != nil {
 		return false
 	}
 
-	header, err := tar.FileInfoHeader(info, "") // it has the owner on every system
+	uid, gid, isKnown := c.Disk.Owner(file)
 	isElsewhere := c.NodeDir != "" && c.NodeDir != c.project.WorkingDir
-	if err != nil || isElsewhere || runtime.GOOS != "linux" {
+	if !isKnown || isElsewhere {
 		c.note(s.key("volumes", target), "the owner and the mode that the file has on the node are unknown here, so all "+
 			"users of the container can read it. Set mount_permissions")
 		return false
 	}
 
-	s.permissions[path.Join("/", target)] = fmt.Sprintf("%d:%d:%04o", header.Uid, header.Gid, info.Mode().Perm())
+	s.permissions[path.Join("/", target)] = fmt.Sprintf("%d:%d:%04o", uid, gid, mode.Perm())
 	return true
 }
 
@@ -199,7 +190,7 @@ func (c *converter) mountBound(s *service, m types.ServiceVolumeConfig) bool {
 	switch {
 	case isInline:
 		c.mountText(s, path.Base(file), m.Target, content, strings.HasPrefix(content, "#!"))
-	case !c.isInProject(m.Source) || readSmall(file) == "" || !m.ReadOnly && dataFileRE.MatchString(file):
+	case !c.isInProject(m.Source) || c.disk.readSmall(file) == "" || !m.ReadOnly && dataFileRE.MatchString(file):
 		return false
 	default:
 		c.mountFile(s, file, m.Target, false)
@@ -209,7 +200,7 @@ func (c *converter) mountBound(s *service, m types.ServiceVolumeConfig) bool {
 	case !m.ReadOnly:
 		c.note(at, "the container gets a read-only copy, which only an apply renews. If the program writes to the file, "+
 			"use a volume or node_files")
-	case !isInline:
+	case !isInline && !c.isCommit():
 		c.note(at, "the container gets a copy, which only an apply renews. If a program rewrites the file, apply after "+
 			"that, or bind its directory")
 	}
@@ -233,6 +224,7 @@ func (c *converter) nodeFile(s *service, m types.ServiceVolumeConfig) string {
 	if m.ReadOnly {
 		mode = "ro"
 	}
+	c.refuseNodePath(s, m)
 	switch {
 	case isRootOfNode(m):
 		c.allow(allowPrivileged, s.name)
@@ -251,10 +243,10 @@ func (c *converter) nodeFile(s *service, m types.ServiceVolumeConfig) string {
 }
 
 func (c *converter) mountFile(s *service, file, target string, isProgram bool) {
-	content, relative, name := readSmall(file), relativePath(c.Out, file), path.Base(file)
+	content, relative, name := c.disk.readSmall(file), c.disk.relativePath(c.Out, file), path.Base(file)
 	isKept := !isProgram && c.keepPermissions(s, file, target)
-	info, err := os.Stat(file)
-	isProgram = isProgram || err == nil && info.Mode()&0o111 != 0 &&
+	mode, err := c.Disk.Mode(file)
+	isProgram = isProgram || err == nil && mode&0o111 != 0 &&
 		(strings.HasPrefix(content, "#!") || !utf8.ValidString(content))
 	isSecret := secretFileRE.MatchString(name) || strings.Contains(content, "PRIVATE KEY-----") ||
 		c.hasPassword("", content)
@@ -265,7 +257,8 @@ func (c *converter) mountFile(s *service, file, target string, isProgram bool) {
 		c.noteHarmless(s.key("volumes", target), "the script gets the line breaks of Unix")
 	}
 
-	if isSecret && (isKept || isText && !isProgram) {
+	canBeSecret := isKept || isText && !isProgram
+	if isSecret && (canBeSecret || c.isCommit()) { // a commit with a secret is refused
 		c.mountSecret(s, Secret{Origin: name, file: relative}, target)
 		return
 	}

@@ -142,7 +142,7 @@ func (c *converter) onNode(source string) string {
 	if c.NodeDir == "" || !c.isInProject(source) {
 		return local
 	}
-	return path.Join(c.NodeDir, relativePath(c.project.WorkingDir, local))
+	return path.Join(c.NodeDir, c.disk.relativePath(c.project.WorkingDir, local))
 }
 
 // UsesVariable reports whether a name is that of a variable of the compose files, not of the declaration.

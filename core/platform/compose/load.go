@@ -46,7 +46,9 @@ func (k key) matches(pattern tree.Path) bool {
 type input struct {
 	Options
 	references
-	dir       string // of the project
+	disk      disk
+	envFiles  []string // all files with variables that were read
+	dir       string   // of the project
 	env       types.Mapping
 	positions positions
 	project   *types.Project
@@ -60,17 +62,17 @@ type unsetVariable struct{ file, name string }
 
 func load(ctx context.Context, o Options) (*input, error) {
 	in := &input{
-		Options: o, dir: filepath.Dir(o.Files[0]), env: types.Mapping{}, inserted: map[string][]string{},
+		Options: o, disk: disk{o.Disk}, dir: filepath.Dir(o.Files[0]), env: types.Mapping{}, inserted: map[string][]string{},
 		references: references{numbers: map[reference]int{}},
 	}
 	err := in.readEnvironment()
 	if err != nil {
 		return nil, err
 	}
-	in.positions = positions{env: in.env, files: map[string][]*yaml.Node{}}
+	in.positions = positions{disk: in.disk, budget: in.budget(), env: in.env, files: map[string][]*yaml.Node{}}
 	var files []types.ConfigFile
 	for _, file := range o.Files {
-		text, err := readText(file)
+		text, err := in.disk.readText(file)
 		if err == nil {
 			err = in.positions.add(file)
 		}
@@ -83,6 +85,11 @@ func load(ctx context.Context, o Options) (*input, error) {
 	if !slices.ContainsFunc(in.positions.entries, hasServices) {
 		return nil, fmt.Errorf("%s:1: not a compose file: it has no key services", o.Files[0])
 	}
+	if in.isCommit() {
+		if err := in.refuseOtherFiles(); err != nil {
+			return nil, err
+		}
+	}
 	in.project, err = in.loadProject(ctx, files)
 	if err != nil {
 		return nil, in.locate(ctx, err)
@@ -94,12 +101,12 @@ func load(ctx context.Context, o Options) (*input, error) {
 func (in *input) readEnvironment() error {
 	logrus.SetOutput(io.Discard) // compose-go warns there, with parts of passwords; the notes have a position instead
 
-	if len(in.EnvFiles) == 0 && isFile(filepath.Join(in.dir, ".env")) {
+	if len(in.EnvFiles) == 0 && in.disk.isFile(filepath.Join(in.dir, ".env")) {
 		in.EnvFiles = []string{filepath.Join(in.dir, ".env")}
 	}
-	in.env["PWD"], _ = filepath.Abs(in.dir)
+	in.env["PWD"], _ = in.Disk.Abs(in.dir)
 	for _, file := range in.EnvFiles {
-		err := readEnvFile(in.env, file, "", func(name string) (string, bool) {
+		err := in.readEnvFile(in.env, file, "", func(name string) (string, bool) {
 			value, isGiven := in.Variables[name]
 			if _, isSet := in.env[name]; !isGiven && !isSet {
 				in.unset = append(in.unset, unsetVariable{file, name})
@@ -125,13 +132,24 @@ func splitList(text string) []string {
 }
 
 // readEnvFile adds the variables of a file to values. Its texts can use those of lookup, and else of values.
-func readEnvFile(values map[string]string, file, format string, lookup dotenv.LookupFn) error {
-	text, err := readText(file)
+func (in *input) readEnvFile(values map[string]string, file, format string, lookup dotenv.LookupFn) error {
+	text, err := in.disk.readText(file)
 	if err != nil {
 		return err
 	}
+	if !slices.Contains(in.envFiles, file) {
+		in.envFiles = append(in.envFiles, file)
+	}
 	if format != "raw" {
-		err := dotenv.ParseWithFormat(bytes.NewReader(text), file, values, lookup, format)
+		// Each line can multiply the one before, so the values count when they are inserted.
+		metered := func(name string) (string, bool) {
+			value, isSet := lookup(name)
+			if !in.budget().spend(len(value) + len(values[name]) + costOfStep) {
+				return "", true
+			}
+			return value, isSet
+		}
+		err := dotenv.ParseWithFormat(bytes.NewReader(text), file, values, metered, format)
 		invalid, ok := errors.AsType[*template.InvalidTemplateError](err)
 		if !ok {
 			return err
@@ -159,7 +177,7 @@ func (in *input) loadProject(ctx context.Context, files []types.ConfigFile) (_ *
 			err = errors.New("the value has the wrong type, or lacks a required key")
 		}
 	}()
-	dir, err := filepath.Abs(in.dir)
+	dir, err := in.Disk.Abs(in.dir)
 	if err != nil {
 		return nil, err
 	}
@@ -173,6 +191,9 @@ func (in *input) loadProject(ctx context.Context, files []types.ConfigFile) (_ *
 		folder := filepath.Base(cmp.Or(in.NodeDir, dir))
 		o.SetProjectName(cmp.Or(loader.NormalizeProjectName(cmp.Or(name, folder)), "app"), name != "")
 		in.keepVariables(o)
+		if in.isCommit() {
+			o.SkipInclude, o.ResourceLoaders = true, []loader.ResourceLoader{noFiles{}}
+		}
 	})
 	if err != nil {
 		return nil, err
@@ -191,10 +212,21 @@ func (in *input) keepVariables(o *loader.Options) {
 	var text string
 	var lookup template.Mapping
 	o.Interpolate.Substitute = func(t string, m template.Mapping) (string, error) {
-		text, lookup = t, m
-		value, err := template.Substitute(t, m)
+		if !in.budget().spend(costOfTemplate(t)) {
+			return "", in.budget().exceeded()
+		}
+		text = t
+		lookup = func(name string) (string, bool) {
+			value, isSet := m(name)
+			return in.budget().metered(value), isSet
+		}
+
+		value, err := template.Substitute(t, lookup)
 		if err != nil && in.isTolerated(t, err) {
 			return "", nil
+		}
+		if in.isCommit() && !in.budget().spend(costOfRanges(value)) {
+			return "", in.budget().exceeded()
 		}
 		return value, err
 	}
@@ -231,6 +263,9 @@ func (in *input) locate(ctx context.Context, failure error) error {
 		for _, e := range in.positions.entries {
 			if len(e.key) != depth || isExtension(e.key[0]) || slices.Contains(e.key, item) {
 				continue
+			}
+			if ctx.Err() != nil || in.budget().exceeded() != nil {
+				return fmt.Errorf("%s: %w", in.Files[0], failure)
 			}
 			err := in.loadAlone(ctx, e)
 			switch {
@@ -276,6 +311,9 @@ func (in *input) unsetBelow(k key) string {
 	}
 	if unset == nil {
 		return ""
+	}
+	if in.isCommit() {
+		return "; set " + english.And(sortedSet(unset)) + " in .env, or in the variables of the source"
 	}
 	return "; set " + english.And(sortedSet(unset)) + " in .env, or with -var NAME=VALUE"
 }
