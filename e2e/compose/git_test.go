@@ -48,6 +48,7 @@ const followedProject = `services:
   tool:
     image: 127.0.0.1:1/web:1
     init: true
+    command: [sleep, "3600"]
     environment: {WORD: "${TOOL:-a}"}
 volumes:
   data:

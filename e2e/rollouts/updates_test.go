@@ -214,7 +214,9 @@ func TestNewerImageIsReleasedAfterItsWait(t *testing.T) {
 	if r := s.awaitRollout(2); !r.Phase.Good() || !strings.Contains(r.Reason, "min_age is 24h") {
 		t.Fatalf("%+v", r)
 	}
-	s.Satisfied(customers.Stop())
+	if failures := customers.Stop().Failures(10); len(failures) > 0 {
+		t.Errorf("requests have failed: %q", failures)
+	}
 	s.mustRun("second")
 	s.Await("the notice ends", func() bool { return !strings.Contains(s.Must("status"), "newer artifact") })
 
@@ -239,7 +241,7 @@ func TestNewerImageIsReleasedAfterItsWait(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 
-	events := s.Must("events", "-o", "json")
+	events := s.Must("events", "-all", "-o", "json")
 	if n := strings.Count(events, "has a newer artifact, "+s.host+"/shop:1.4.4"); n != 1 {
 		t.Errorf("the broken image was announced %d times:\n%s", n, events)
 	}

@@ -24,19 +24,6 @@ func ownInstances(r state.Reader, node string) (own []core.Instance) {
 // isOpen reports whether a node takes instances.
 func isOpen(r state.Reader, node string) bool { return state.WhyClosed(r, node) == "" }
 
-// successor returns a voter that can lead instead of a node; empty: all others are down or shut down, too.
-func successor(r state.Reader, node string) string {
-	for name, m := range state.Members.All(r) {
-		status, _ := state.NodeStatuses.Get(r, name)
-		other, _ := state.Nodes.Get(r, name)
-		answers := status.State == "" || status.State == core.NodeReady
-		if name != node && m.Role == core.RoleVoter && m.State == core.MemberActive && answers && other.Shutdown == nil {
-			return name
-		}
-	}
-	return ""
-}
-
 // moving says what is worth waiting for before a node stops its instances; empty: nothing. mayMove reports whether the
 // leader can still replace some on other nodes.
 func moving(r state.Reader, node string) (what string, mayMove bool) {

@@ -148,7 +148,7 @@ func TestHandover(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			view := viewOf(t, c.changes...)
 			what, mayMove := moving(view, "n1")
-			if got := fmt.Sprintf("%q %t %q", what, mayMove, successor(view, "n1")); got != c.want {
+			if got := fmt.Sprintf("%q %t %q", what, mayMove, append(state.Successors(view, "n1"), "")[0]); got != c.want {
 				t.Errorf("%s, want %s", got, c.want)
 			}
 		})

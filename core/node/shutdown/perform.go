@@ -114,8 +114,8 @@ func (r *run) handOver(ctx context.Context) {
 		r.say("the cluster cannot decide now, so no other node takes over first")
 		return
 	}
-	if next := successor(r.cfg.State.View(), r.cfg.Node); next != "" {
-		r.cfg.HandOver(next)
+	if next := state.Successors(r.cfg.State.View(), r.cfg.Node); len(next) > 0 {
+		r.cfg.HandOver(next[0])
 	}
 	said, moved := "", time.Now()
 	r.awaitLeader(ctx, DefaultTimeout, func(view *state.View) bool {

@@ -53,6 +53,9 @@ func Check(f *Facts) (out []core.Risk) {
 		case status.Leader == "":
 			found = finding(core.LossUnknown, core.SeverityWarning, core.Hint{},
 				"what its loss would cost is unknown: the state may be old")
+		case state.IsWitness(v, node):
+			found = finding(core.LossNone, core.SeverityNotice, core.Hint{},
+				"no service would notice: it is a witness, and only its vote would be missing")
 		default:
 			found = finding(core.LossNone, core.SeverityNotice, core.Hint{}, "the other nodes can take over its work")
 		}

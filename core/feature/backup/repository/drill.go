@@ -115,6 +115,14 @@ func (r *runner) drill(ctx context.Context, job *core.BackupJob) (err error) {
 		return errors.New("the leader has changed or restarted, and the change was not stored: rehearse it again")
 	}
 
+	// A witness must not get the data of services. It hands the leadership over, and the next leader begins again.
+	for view := r.State.View(); state.IsWitness(view, r.Node.Node); view = r.State.View() {
+		request.Progress("waiting until a node that runs services is the leader, because " + r.Node.Node + " is a witness")
+		if err := r.State.Wait(ctx, view.Seq()+1); err != nil {
+			return err
+		}
+	}
+
 	var report core.DrillReport
 	request.Repository, _, err = r.Node.Open(ctx)
 	if err != nil {

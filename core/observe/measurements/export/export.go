@@ -86,7 +86,7 @@ func (e *Exporter) Run(ctx context.Context) error {
 // Keepers returns the nodes that store all samples: the first ones, by name, of the reachable nodes with a healthy
 // metrics target that stores samples. All nodes compute the same result.
 func Keepers(view *state.View) []string {
-	var out []string
+	var out, witnesses []string
 	for name, node := range state.Nodes.All(view) {
 		if status, ok := state.NodeStatuses.Get(view, name); ok && status.State != core.NodeReady {
 			continue
@@ -94,12 +94,19 @@ func Keepers(view *state.View) []string {
 		if m, ok := state.Members.Get(view, name); ok && m.State == core.MemberRemoved {
 			continue
 		}
-		if slices.ContainsFunc(node.Targets, func(t core.Target) bool { return t.Healthy && stores(view, name, &t) }) {
+		switch {
+		case !slices.ContainsFunc(node.Targets, func(t core.Target) bool { return t.Healthy && stores(view, name, &t) }):
+		case state.IsWitness(view, name):
+			witnesses = append(witnesses, name)
+		default:
 			out = append(out, name)
 		}
 		if len(out) == keepers {
 			break
 		}
+	}
+	if len(out) == 0 { // a witness is small, so it stores only what would be lost otherwise
+		return witnesses[:min(len(witnesses), keepers)]
 	}
 	return out
 }

@@ -43,6 +43,7 @@ func Commands(u *ui.UI) []*cli.Command {
 					Name:  "install-programs",
 					Usage: "install rsync, restic, keepalived, nftables and btrfs-progs where they are missing, with apt-get or dnf",
 				},
+				&cli.StringFlag{Name: "witness", Usage: "the listed `MACHINE` that only votes, and runs no services or routes"},
 				&cli.StringFlag{Name: "settings", Usage: "new machines get the settings and drivers of `DIR`; see configure"},
 				driverFlag(),
 			}, common...),

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"path"
+	"slices"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/gohcl"
@@ -25,6 +26,7 @@ type config struct {
 	address         string // for other members; empty: it has no cluster block
 	advertise       string // empty: address is where it listens, and the cluster knows that as an IP
 	api             string // where the API listens; empty: only on the socket
+	hasCompute      bool   // it has a compute target
 }
 
 // packaged has the paths in the configuration of the package.
@@ -60,6 +62,9 @@ func parseConfig(text []byte) (config, error) {
 	none := &block{}
 	c := config{dataDir: cmp.Or(root.DataDir, packaged.dataDir), node: cmp.Or(root.Node, none).Name, cluster: root.Name}
 	c.socket = cmp.Or(cmp.Or(root.API, none).Socket, path.Join(c.dataDir, "instar.sock"))
+	if body, is := file.Body.(*hclsyntax.Body); is {
+		c.hasCompute = slices.ContainsFunc(body.Blocks, func(b *hclsyntax.Block) bool { return b.Type == "compute" })
+	}
 	c.api = cmp.Or(root.API, none).Listen
 	if root.Cluster != nil {
 		c.cluster = cmp.Or(root.Cluster.Name, root.Name)
@@ -88,12 +93,17 @@ api {
   listen = ":%d" # HTTPS, for users and programs with a token
 }
 
-traffic "proxy" "local" {}
-compute "process" "local" {}
 `
+
+// witnessConfig ends the configuration of a witness.
+const witnessConfig = "# This node is a witness: it has no targets, so it only votes.\n"
 
 func renderConfig(m *machine, cluster, address string) string {
 	text := fmt.Sprintf(configTemplate, m.config.dataDir, m.name, cluster, address, m.config.socket, apiPort)
+	if m.isWitness {
+		return text + witnessConfig
+	}
+	text += `traffic "proxy" "local" {}` + "\n" + `compute "process" "local" {}` + "\n"
 	if m.hasDocker {
 		text += `compute "docker" "local" {}` + "\n"
 	}

@@ -35,6 +35,7 @@ type machine struct {
 	format      string // of its packages: deb or rpm
 	hasSystemd  bool
 	hasDocker   bool
+	isWitness   bool          // the command line says so
 	clock       time.Duration // how far it is ahead of this machine's
 	reachedAt   netip.Addr    // by ssh
 	addresses   []netip.Prefix

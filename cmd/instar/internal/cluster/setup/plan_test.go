@@ -40,6 +40,8 @@ var traits = map[string]func(*machine){
 	"copied":     func(m *machine) { m.offer.installed = "" },
 	"scanner":    func(m *machine) { m.offer.name = "instar-scanner" },
 	"nomanager":  func(m *machine) { m.offer = &offer{} },
+	"witness":    func(m *machine) { m.isWitness = true },
+	"targets":    func(m *machine) { m.config.hasCompute = true },
 	"nopackage":  func(m *machine) { m.offer = nil },
 	// These change only the status.
 	"removed": func(*machine) {}, "known": func(*machine) {}, "stale": func(*machine) {},
@@ -90,6 +92,10 @@ func TestPlanUp(t *testing.T) {
 		{"bare, installed data named", "", "other n2 [configure check start init]"},
 		{"bare, bare, bare, bare, bare, bare", "", "voter 10.0.0.5:4748 worker 10.0.0.6:4748"},
 		{"member, member, member, member, bare, bare", "", "voter 10.0.0.5:4748 worker 10.0.0.6:4748"},
+		{"witness, bare, bare", "", "main n2 [install configure check start init] n3 [install configure check start join] n1"},
+		{"member, member witness", "", "n1 [] n2 []"},
+		{"member, member witness targets", "", "n2: it cannot be a witness, because /etc/instar/instard.hcl has targets"},
+		{"bare, bare, bare, bare, bare, witness", "", "n6: it cannot be a witness, because it would be a worker"},
 		{"tunnel", "fd00::/64", "voter [fd00::1]:4748"},
 
 		{"bare", "10.9.0.0/16", "n1: it has no address in"},
@@ -190,7 +196,7 @@ func TestConfigIsReadAsByInstard(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want := config{loaded.DataDir, loaded.Socket, loaded.Node, loaded.Cluster, address, "", loaded.Listen}
+		want := config{loaded.DataDir, loaded.Socket, loaded.Node, loaded.Cluster, address, "", loaded.Listen, true}
 		if loaded.Member != nil {
 			want.advertise = loaded.Member.Advertise
 		}

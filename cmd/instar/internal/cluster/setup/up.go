@@ -67,6 +67,11 @@ func (s *session) planUp(ctx context.Context) (*upPlan, error) {
 	if err != nil {
 		return nil, withHint(err, nothingChanged)
 	}
+	if s.c.IsSet("witness") {
+		if err := markWitness(machines, s.c.String("witness")); err != nil {
+			return nil, ui.Usage("%v", err)
+		}
+	}
 	bare := slices.DeleteFunc(slices.Clone(machines), (*machine).hasInstar)
 	if err := s.fetchPackages(ctx, bare, "add -package FILE"); err != nil {
 		return nil, err
@@ -97,6 +102,9 @@ func (s *session) printUpPlan(plan *upPlan) {
 	}
 	for _, n := range plan.Nodes {
 		s.Say("%s   %s at %s   ssh %s\n", s.Style.Bold(n.Node), n.Role, n.Address, n.SSH)
+		if n.machine.isWitness {
+			s.Say("    a witness: it votes, and runs no services or routes\n")
+		}
 		offer := n.machine.offer
 		if offer != nil && offer.version != offer.installed && !slices.Contains(n.Steps, stepInstall) {
 			s.Say("    keeps version %s; `instar cluster upgrade` changes it\n", n.machine.version)

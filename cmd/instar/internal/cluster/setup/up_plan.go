@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -99,9 +100,43 @@ func (p *upPlanner) plan(machines []*machine) (*upPlan, error) {
 	return out, errors.Join(refusals...)
 }
 
+// markWitness marks the machine with a name, or with a destination of ssh.
+func markWitness(machines []*machine, name string) error {
+	withoutUser := func(destination string) string { return destination[strings.LastIndex(destination, "@")+1:] }
+	i := slices.IndexFunc(machines, func(m *machine) bool {
+		return m.name == name || withoutUser(m.destination) == withoutUser(name)
+	})
+	switch {
+	case i < 0:
+		return fmt.Errorf("-witness names %q, which is not among the machines; list it, too", name)
+	case len(machines) == 1:
+		return errors.New("a witness needs other voters; list one of them, too")
+	}
+
+	// It has no volumes, routes or containers. It needs restic, because it may lead while a backup is due.
+	machines[i].isWitness = true
+	machines[i].lacks = slices.DeleteFunc(machines[i].lacks, func(program string) bool { return program != "restic" })
+	return nil
+}
+
+// checkWitness refuses a witness that would not be one.
+func (p *upPlanner) checkWitness(m *machine) error {
+	switch {
+	case !m.isWitness:
+	case m.config.address != "" && m.config.hasCompute:
+		return fmt.Errorf("it cannot be a witness, because %s has targets; drain it if it is a member, and remove its "+
+			"blocks compute and traffic", configFile)
+	case m.membership == nil && p.voters >= maxVoters, m.membership != nil && !m.isVoter():
+		return errors.New("it cannot be a witness, because it would be a worker, which has no vote")
+	}
+	return nil
+}
+
 // rank is lowest for the machine that the others must join.
 func rank(m *machine) int {
-	return slices.Index([]bool{m.isVoter() && m.isRunning, m.isVoter(), m.membership != nil, m.hasStore, true}, true)
+	return slices.Index([]bool{
+		m.isVoter() && m.isRunning, m.isVoter(), m.membership != nil, m.hasStore, !m.isWitness, true,
+	}, true)
 }
 
 // fixedClusterName returns the only name that the cluster of a machine can have; empty: any.
@@ -117,7 +152,7 @@ func fixedClusterName(m *machine) string {
 
 func (p *upPlanner) planNode(m *machine) (n nodePlan, err error) {
 	n = nodePlan{Node: m.name, SSH: m.destination, Role: core.RoleVoter, Steps: []step{}, Lacks: m.lacks, machine: m}
-	if err := cmp.Or(p.checkSystem(m), p.checkMembership(m)); err != nil {
+	if err := cmp.Or(p.checkSystem(m), p.checkMembership(m), p.checkWitness(m)); err != nil {
 		return n, err
 	}
 	n.Address, err = p.address(m)

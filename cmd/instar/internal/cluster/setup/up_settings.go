@@ -97,6 +97,12 @@ func (r *configurer) planNewNode(p *nodePlan, cluster string, member settings.Se
 		return err
 	}
 
+	if n.machine.isWitness {
+		if err := r.dir.RemoveTargets(n.Node); err != nil {
+			return err
+		}
+	}
+
 	wanted, err := r.dir.For(settings.Node{Name: n.Name, IsVoter: n.IsVoter, Current: member})
 	if err != nil {
 		return err

@@ -159,6 +159,30 @@ func (d *Directory) Add(n Node, defaults Settings) error {
 	}))
 }
 
+// RemoveTargets writes into the file of a node that it gets none of the compute and traffic targets of the shared files.
+func (d *Directory) RemoveTargets(n Node) error {
+	isOfTarget := func(s Setting) bool {
+		isTarget := func(kind string) bool { return strings.HasPrefix(s.Blocks[0], kind+" ") }
+		return len(s.Blocks) > 0 && slices.ContainsFunc([]string{"compute", "traffic"}, isTarget)
+	}
+	own := d.files[n.file()]
+	given := d.shared(n).overlay(own)
+	removals := difference(given, slices.DeleteFunc(slices.Clone(given), isOfTarget))
+	for _, s := range removals {
+		if block := own.find((&Setting{Blocks: s.Blocks}).key()); block != nil {
+			return block.Errorf("a witness has no targets; delete this block")
+		}
+	}
+	if len(removals) == 0 {
+		return nil
+	}
+
+	text, _ := removals.Render("")
+	return d.set(n.file(), edit(d.texts[n.file()], func(old string) string {
+		return strings.TrimPrefix(old+"\n", "\n") + "# This node is a witness.\n" + string(text)
+	}))
+}
+
 func common(nodes []Node) Settings {
 	if len(nodes) == 0 {
 		return nil

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -192,5 +193,25 @@ func TestOnlyTheDirectoryReadsFiles(t *testing.T) {
 	}
 	if _, err := Open(directoryWith(t, map[string]string{allFile: `cluster = file("missing")`})); err == nil {
 		t.Error("a missing file is accepted")
+	}
+}
+
+func TestAWitnessGetsNoTargetOfTheSharedFiles(t *testing.T) {
+	d, err := Open(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	const all = "data_dir = \"/d\"\ntraffic \"proxy\" \"local\" {}\ncompute \"docker\" \"local\" { endpoint = \"e\" }\n"
+	witness := Node{Name: "w1", IsVoter: true}
+	if err := errors.Join(d.set(allFile, []byte(all)), d.RemoveTargets(witness), d.RemoveTargets(witness)); err != nil {
+		t.Fatal(err)
+	}
+
+	for n, hasTargets := range map[*Node]bool{&witness: false, {Name: "n1", IsVoter: true}: true} {
+		got, err := d.For(*n)
+		text, _ := got.Render("")
+		if err != nil || strings.Contains(string(text), "local") != hasTargets || !strings.Contains(string(text), "data_dir") {
+			t.Errorf("%s gets %s, %v", n.Name, text, err)
+		}
 	}
 }
