@@ -9,11 +9,13 @@ from pathlib import Path
 
 import member
 import repository
+import wal
 from member import Failure
 
 PATIENCE = 15  # seconds, for a push that keeps PostgreSQL from stopping or starting
 GAVE_UP = Path.home() / "archive-gave-up"  # its time is that of the last such push that has failed
 REMEMBERED = Path.home() / "archive-name"
+WAL_FILE = re.compile(r"[0-9A-F]{24}|[0-9A-F]{8}\.history")
 
 
 def is_server_waiting() -> bool:
@@ -69,11 +71,11 @@ def push() -> None:
             raise
         name = REMEMBERED.read_text()
 
-    if not name or not member.IS_ARCHIVING:
+    if not name or not member.IS_ARCHIVING or is_pushed_by_successor(name, file):
         return
 
     # The first file after a promotion is the history of the timeline.
-    inherited = inherited_wal(name, file.parent) if file.suffix == ".history" else []
+    inherited = inherited_wal(name, file) if file.suffix == ".history" else []
     for each in [*inherited, file]:
         repository.pgbackrest("archive-push", f"--stanza={name}", repository.LOCAL, str(each))
 
@@ -83,23 +85,47 @@ def push() -> None:
             member.put(repository.NEWEST_WAL + name, file.name)
 
 
-def inherited_wal(name: str, folder: Path) -> list[Path]:
-    """Returns the WAL that a dead primary has replicated, but not archived. PostgreSQL would leave that gap."""
-    marks = sorted((folder / "archive_status").glob("*.done"))
-    received = [mark.stem for mark in marks if re.fullmatch(r"[0-9A-F]+(\.history)?", mark.stem)]
+def inherited_wal(name: str, history: Path) -> list[Path]:
+    """Returns the WAL that a dead primary has replicated, but not archived. PostgreSQL would leave that gap.
+
+    The marks in archive_status do not show it: a replica leaves none for the segment in which its primary has died.
+    """
+    forks = {int(fork[1]): repository.parse_lsn(fork[2].decode()) for fork in wal.FORK.finditer(history.read_bytes())}
+
+    def is_inherited(file: str) -> bool:
+        if file.endswith(".history"):
+            return wal.timeline_of(file) in forks
+        # Other segments are unused ones, or have what an old primary has written after a fork.
+        older = [timeline for timeline, end in forks.items() if wal.position(file) < end // repository.SEGMENT_SIZE]
+        return wal.timeline_of(file) == min(older, default=0)
+
+    files = sorted(file.name for file in history.parent.iterdir() if WAL_FILE.fullmatch(file.name))
+    received = list(filter(is_inherited, files))
     with suppress(Failure):  # then the pushes fail, too, but they apply archive-push-queue-max
         received = missing_from(repository.read(name), received)
-    return [folder / wal for wal in received if (folder / wal).exists()]
+    return [history.parent / file for file in received]
+
+
+def is_pushed_by_successor(name: str, file: Path) -> bool:
+    """A former primary still has its segments to push. Its successor's copy may differ after the last record."""
+    newest = max((wal.timeline_of(history.name) for history in file.parent.glob("*.history")), default=0)
+    if file.suffix or wal.timeline_of(file.name) >= newest:
+        return False
+
+    with suppress(Failure):
+        archive = repository.read(name)
+        return bool(archive.backups) and file.name in archive.wal_since(archive.backups[-1])
+    return False
 
 
 def missing_from(archive: repository.Archive, files: list[str]) -> list[str]:
     """The newest segment does not prove that the earlier ones are there: a former primary pushes only its own WAL."""
     if not archive.backups:
-        return [wal for wal in files if archive.newest_wal and wal > archive.newest_wal]
+        return [file for file in files if archive.newest_wal and file > archive.newest_wal]
 
     backup = archive.backups[-1]
     stored = {*archive.wal_since(backup), *(f"{timeline:08X}.history" for timeline in archive.histories())}
-    return [wal for wal in files if wal >= backup.first_wal and wal not in stored]
+    return [file for file in files if file >= backup.first_wal and file not in stored]
 
 
 if __name__ == "__main__":
