@@ -49,6 +49,10 @@ var namedDrivers = map[string]map[string]int{
 		"deploy/support/unseen_errors.go": 1, "deploy/secrets/users.go": 1, "policy/signatures.go": 1,
 		"deploy/planning/images.go": 1,
 	},
+	"a Compose project means containers behind the proxy; its images and labels name programs": {
+		"platform/compose/compose.go": 1, "platform/compose/port.go": 1, "platform/compose/route.go": 1,
+		"platform/compose/service.go": 1, "platform/compose/traefik.go": 1,
+	},
 	"the word names the socket of libvirtd": {"daemon/sandboxed/hypervisor.go": 1},
 	"the word names the setting outbound.proxy": {
 		"platform/driverhost/scrub.go": 1, "platform/outbound/advice.go": 1,

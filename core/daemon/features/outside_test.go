@@ -21,8 +21,10 @@ var inside = map[string]string{
 	"services":     "it acts through targets; the restore pauses shared ones, and floating addresses that answer",
 	"sweep":        "it writes only the store",
 	"tasks":        "it acts through targets",
+	"updates":      "it only reads registries",
 	"volumes":      "it acts on the nodes of this cluster",
 	"waking":       "it writes only the store",
+	"witness":      "it only hands the leadership to another member of this cluster",
 }
 
 func TestEachLoopSaysWhetherItActsOutside(t *testing.T) {

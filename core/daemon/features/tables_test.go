@@ -39,7 +39,8 @@ func TestLoopsAreValid(t *testing.T) {
 		t.Error(err)
 	}
 	for _, l := range allLoops() {
-		if len(l.Writes) == 0 {
+		// The leadership, which the loop witness hands over, is no object.
+		if len(l.Writes) == 0 && l.Name != "witness" {
 			t.Errorf("loop %s writes nothing", l.Name)
 		}
 	}

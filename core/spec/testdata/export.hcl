@@ -386,9 +386,11 @@ service "web" {
   }
 
   patch {
-    follow = "1.4.x"
-    auto   = "high"
-    derive = true
+    follow  = "1.4.x"
+    auto    = "high"
+    derive  = true
+    updates = "release"
+    min_age = "48h"
 
     window "night" {
       from = "Sat 01:00"
