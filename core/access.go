@@ -66,4 +66,6 @@ type JoinToken struct {
 	Uses      int       `json:"uses"`             // how often it may still be used; it is deleted at 0
 	Node      string    `json:"node,omitempty"`   // the only name that may join with it; empty: any
 	Joined    []string  `json:"joined,omitempty"` // the nodes that used it
+	// Pool is set if Node is a machine of that pool. Since level 15.
+	Pool string `json:"pool,omitempty"`
 }

@@ -93,6 +93,16 @@ type Cluster struct {
 	NodeGrace Duration `json:"node_grace"`
 	// Rotation is set while the CA is being replaced.
 	Rotation *Rotation `json:"rotation,omitempty"`
+	// Revoked has the certificates of the machines of pools that are no members any more, until they expire. Since
+	// level 15.
+	Revoked []RevokedCertificate `json:"revoked,omitempty"`
+}
+
+// RevokedCertificate is a certificate of a node that no Member has any more.
+type RevokedCertificate struct {
+	Serial   string    `json:"serial"`
+	NotAfter time.Time `json:"not_after"`
+	Node     string    `json:"node"`
 }
 
 // Rotation is the replacement of the CA. First every member learns to trust the new CA, then the new CA signs, and the
@@ -130,6 +140,9 @@ type Member struct {
 	Drain *Drain `json:"drain,omitempty"`
 	// Fork: the node has stopped, because its log differs from the cluster's. Since level 15.
 	Fork *Fork `json:"fork,omitempty"`
+	// Pool and Host are set for a machine of a pool: the service, and what the machine runs on. Since level 15.
+	Pool string `json:"pool,omitempty"`
+	Host string `json:"host,omitempty"`
 }
 
 // MemberState is the state of a membership.

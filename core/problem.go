@@ -190,6 +190,7 @@ const (
 	ProblemSingleVoter     ProblemCode = "single_voter"
 	ProblemNodeDown        ProblemCode = "node_down"
 	ProblemNodeDrained     ProblemCode = "node_drained"
+	ProblemDrainBlocked    ProblemCode = "drain_blocked"
 	ProblemIsolated        ProblemCode = "isolated"
 	ProblemLogForked       ProblemCode = "log_forked"
 	ProblemMember          ProblemCode = "member"

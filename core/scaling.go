@@ -169,6 +169,8 @@ type ScaleReading struct {
 	Partial string `json:"partial,omitempty"`
 	// Failure is the reason why the load is unknown. Then the count does not decrease.
 	Failure string `json:"failure,omitempty"`
+	// Note explains the load of the measure fit.
+	Note string `json:"note,omitempty"`
 	// OutAbove and InBelow are the loads per instance above and below which the count would change; 0: none.
 	OutAbove float64 `json:"out_above,omitempty"`
 	InBelow  float64 `json:"in_below,omitempty"`

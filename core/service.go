@@ -27,6 +27,8 @@ type Service struct {
 	Unplaced *Unplaced `json:"unplaced,omitempty"`
 	// Unmet describes the instances that its load needs beyond Count, and that have no room. Older members ignore it.
 	Unmet *Unplaced `json:"unmet,omitempty"`
+	// Fit is set for a pool that scales by the measure fit. Since level 15.
+	Fit *PoolFit `json:"fit,omitempty"`
 	// Evicted is set from when the warm revision gives up its room until the next rollout. Older members ignore it.
 	Evicted *Evicted `json:"evicted,omitempty"`
 	// Maintenance: its HTTP routes answer with the maintenance page. Since level 10.
@@ -137,6 +139,8 @@ type Spec struct {
 	MayComplete bool `json:"may_complete,omitempty"`
 	// LimitsOnly: Resources reserve nothing. Since level 12.
 	LimitsOnly bool `json:"limits_only,omitempty"`
+	// NodePool: each instance is a machine that joins the cluster as a worker. Since level 15.
+	NodePool bool `json:"node_pool,omitempty"`
 	// Ensemble is set if the service is a member of one. Since level 12.
 	Ensemble *EnsembleSpec `json:"ensemble,omitempty"`
 }

@@ -205,10 +205,18 @@ func (c *Cluster) addMember(tx *state.Tx, request *joinRequest, certificate core
 		}
 	}
 	now := c.now().UTC()
-	state.Members.Put(tx, request.Node, core.Member{
+	member := core.Member{
 		Format: core.Format, Name: request.Node, Role: t.Role, Address: request.Address, State: core.MemberActive,
 		Joined: now, Since: now, Reason: reason, Certificates: append(slices.Clone(old), certificate),
-	})
+	}
+	if t.Pool != "" {
+		inst, err := wantedMachine(tx, request.Node)
+		if err != nil {
+			return err
+		}
+		member.Pool, member.Host = inst.Service, hostOf(tx, &inst)
+	}
+	state.Members.Put(tx, request.Node, member)
 	return nil
 }
 

@@ -96,15 +96,10 @@ func (g *Registry) Addresses() map[string]string {
 // update takes addresses and revoked certificates from the store, and reports which of the two have changed. A view
 // without members leaves the addresses as they are.
 func (g *Registry) update(r state.Reader) (moved, revoked bool) {
-	addresses, revokedNow := map[string]string{}, map[string]string{}
+	addresses, revokedNow := map[string]string{}, maps.Collect(state.RevokedCertificates(r))
 	for name, m := range state.Members.All(r) {
 		if m.State != core.MemberRemoved {
 			addresses[name] = m.Address
-		}
-		for _, c := range m.Certificates {
-			if c.Revoked {
-				revokedNow[c.Serial] = name
-			}
 		}
 	}
 	g.mu.Lock()

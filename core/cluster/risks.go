@@ -77,6 +77,10 @@ func memberRisks(m *core.MemberView, hasLeader bool, add addRisk) {
 	} else {
 		remedy = core.Hintf("%s; if it runs, instard check there prints the rule that its firewall lacks", remedy)
 	}
+	if m.Member.Pool != "" && hasLeader {
+		remedy = core.Hintf("its pool replaces it, and removes it when its host reports it gone; if the host %s is off "+
+			"for good: %s", m.Member.Host, core.Command("cluster remove", name))
+	}
 	switch {
 	case m.Member.State == core.MemberLeaving:
 		add(core.ProblemMember, core.SeverityNotice, name, core.Hint{}, "%s is leaving: %s", name, m.Member.Reason)
@@ -105,7 +109,7 @@ func memberRisks(m *core.MemberView, hasLeader bool, add addRisk) {
 			core.Hintf("it gets the key from another voter when it becomes the leader; if none has it, no machine can join"),
 			"voter %s does not have the CA's key", name)
 	}
-	if m.Member.Drain != nil {
+	if m.Member.Drain != nil && m.Member.Drain.Purpose != core.DrainForPool {
 		add(core.ProblemNodeDrained, core.SeverityNotice, name, core.Command("node drain", "-undo", name).Hint(),
 			"%s is drained since %s",
 			name, m.Member.Drain.Since.Format("2006-01-02 15:04"))
@@ -142,8 +146,11 @@ func versionRisks(s *core.ClusterStatus, add addRisk) {
 	}
 	if len(versions) > 1 {
 		slices.Sort(versions)
-		add(core.ProblemVersions, core.SeverityNotice,
-			"", core.Hintf("finish the upgrade"), "several versions of instard are running: %s",
+		remedy := core.Hintf("finish the upgrade")
+		if slices.ContainsFunc(s.Members, func(m core.MemberView) bool { return m.Member.Pool != "" }) {
+			remedy = core.Hintf("%s; the machines of a pool need a release with the new package", remedy)
+		}
+		add(core.ProblemVersions, core.SeverityNotice, "", remedy, "several versions of instard are running: %s",
 			strings.Join(versions, ", "))
 	}
 	for _, m := range s.Members {

@@ -43,6 +43,7 @@ func (c *Cluster) registerHandlers() {
 	c.cfg.Mesh.HandleFunc("POST "+storedPath, onLeader(c, c.tellAddress))
 	c.cfg.Mesh.HandleFunc("POST "+drainPath, onLeader(c, c.drainPeer))
 	c.cfg.Mesh.HandleFunc("POST "+forkPath, onLeader(c, c.storeFork))
+	c.cfg.Mesh.HandleFunc("POST "+machineTokenPath, onLeader(c, c.createMachineToken))
 	c.cfg.Mesh.HandleFunc("POST "+leavePath, onLeader(c, c.removePeer))
 	c.cfg.Mesh.HandleFunc("POST "+locationPath, c.receiveLocation)
 	c.cfg.Mesh.HandleFunc("POST "+floatingPath, c.serveAddressCheck)

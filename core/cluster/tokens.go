@@ -52,6 +52,13 @@ func checkRequest(r *core.JoinTokenRequest) error {
 func (c *Cluster) CreateToken(
 	ctx context.Context, meta core.Meta, r core.JoinTokenRequest,
 ) (core.JoinTokenView, error) {
+	return c.createToken(ctx, meta, r, "")
+}
+
+// createToken is CreateToken, also for a machine of a pool.
+func (c *Cluster) createToken(
+	ctx context.Context, meta core.Meta, r core.JoinTokenRequest, pool string,
+) (core.JoinTokenView, error) {
 	var out core.JoinTokenView
 	if err := checkRequest(&r); err != nil {
 		return out, err
@@ -76,7 +83,7 @@ func (c *Cluster) CreateToken(
 		}
 		out.Token = core.JoinToken{
 			Format: core.Format, ID: id, Role: r.Role, Secret: secret.Digest(), Created: now, CreatedBy: meta.Principal,
-			Expires: now.Add(r.Expires.Std()), Uses: r.Uses, Node: r.Node,
+			Expires: now.Add(r.Expires.Std()), Uses: r.Uses, Node: r.Node, Pool: pool,
 		}
 		state.JoinTokens.Put(tx, id, out.Token)
 		out.Text, err = token.Join{ID: id, Secret: secret, CA: authority.Digest(), Addresses: c.joinAddresses(tx)}.Text()

@@ -61,6 +61,11 @@ func (d *Daemon) runAgent(ctx context.Context) error {
 		if d.volumes != nil {
 			config.Volumes.Copier, config.Volumes.Replicas, config.Fences = d.volumes, d.replicas, d.fences
 		}
+		if d.cfg.Membership != nil {
+			config.MachineToken = func(ctx context.Context, instance string) (string, error) {
+				return d.member.cluster.MachineToken(ctx, instance)
+			}
+		}
 		if d.relay != nil {
 			config.Relays = d.relay
 			config.Paths = d.mesh

@@ -114,7 +114,8 @@ func findRefusals(
 	checker := &artifacts.Exchange{
 		Config: artifacts.Config{Node: node.Name, Host: host, CheckVolumes: allowed.CheckDeclared},
 	}
-	node.Labels = cfg.Labels
+	member := core.Member{Pool: node.Labels[core.LabelPool], Host: node.Labels[core.LabelHost]}
+	node.Labels = member.Labels(cfg.Labels)
 
 	refusals := map[int]Stranded{}
 	for i := range workloads {

@@ -78,6 +78,7 @@ func toScaleReading(spec *core.ScaleSpec, i int, r *Reading) core.ScaleReading {
 		Name: name, Load: r.Load, Instances: r.Instances, Missing: r.Missing, Starting: r.Starting,
 		StartingLoad: r.StartingLoad,
 		Idle:         r.Idle, Busy: r.Busy, Partial: r.Partial, Failure: r.Failure, Value: threshold(spec, i),
+		Note: r.Note,
 	}
 }
 
@@ -85,7 +86,7 @@ func toScaleReading(spec *core.ScaleSpec, i int, r *Reading) core.ScaleReading {
 func fromScaleReading(r *core.ScaleReading) Reading {
 	return Reading{
 		Load: r.Load, Instances: r.Instances, Missing: r.Missing, Starting: r.Starting, StartingLoad: r.StartingLoad,
-		Idle: r.Idle, Busy: r.Busy, Partial: r.Partial, Failure: r.Failure,
+		Idle: r.Idle, Busy: r.Busy, Partial: r.Partial, Failure: r.Failure, Note: r.Note,
 	}
 }
 
@@ -187,7 +188,7 @@ func turningPoints(spec *core.ScaleSpec, i, count int) (outAbove, inBelow float6
 		}
 		return outAbove, inBelow
 	}
-	if count == 0 {
+	if count == 0 || spec.Targets[i].Measure == core.MeasureFit {
 		return 0, 0
 	}
 	value := spec.Targets[i].Value

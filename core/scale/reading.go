@@ -18,6 +18,7 @@ type Reading struct {
 	Busy         bool   // the load is 0, but requests arrived or were in flight
 	Partial      string // why the load may be greater than this
 	Failure      string // why the load is unknown
+	Note         string // explains the load of the measure fit
 }
 
 // known reports whether the load is known.
@@ -47,7 +48,7 @@ func within(ratio, tolerance float64) bool { return math.Abs(ratio-1) <= toleran
 // target returns the number of instances for a target, if the current count is count. For instances without data it
 // assumes the load that changes the count least: none if the count would increase, the maximum if it would decrease.
 func (r *Reading) target(t *core.ScaleTarget, tolerance float64, count int) int {
-	if count == 0 {
+	if count == 0 || t.Measure == core.MeasureFit { // that is a whole number of machines, without a tolerance
 		return ceilDiv(r.Load+r.StartingLoad, t.Value)
 	}
 	known := max(r.Instances, 1)

@@ -23,6 +23,8 @@ type Population struct {
 	// Number returns the result of the query of a target or step for a time. With measure.PartialError the real value
 	// may be greater.
 	Number func(m *core.Measured, at time.Time) (float64, error)
+	// Fit returns the reading of the measure fit for a time; nil: it is not known.
+	Fit func(at time.Time) Reading
 }
 
 // Instance is an instance with its measurements.
@@ -90,6 +92,13 @@ func (p *Population) At(at time.Time) Sample {
 	for i := range s.Readings {
 		r := &s.Readings[i]
 		_, m := measuredAt(p.Spec, i)
+		if m.Measure == core.MeasureFit {
+			*r = Reading{Failure: "the room of a pool is not recorded"}
+			if p.Fit != nil {
+				*r = p.Fit(at)
+			}
+			continue
+		}
 		if m.Measure == core.MeasureQuery {
 			*r = p.query(m, at, seen)
 		} else {

@@ -23,6 +23,8 @@ func describe(d *core.ScaleDecision) string {
 		out.WriteString("a request waits for the first one")
 	case d.Basis.Waiting:
 		out.WriteString("a request waits, and the revision that serves has none")
+	case i >= 0 && d.Readings[i].Note != "":
+		out.WriteString(d.Readings[i].Note)
 	case i >= 0:
 		out.WriteString(describeReading(spec, i, &d.Readings[i], d.From))
 		if d.Readings[i].Busy {

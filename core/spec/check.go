@@ -49,6 +49,7 @@ func checkSet(set core.Set, schemas Schemas) []fault {
 		s.startWithout(d)
 		s.adoptions(d)
 		s.built(d)
+		s.pool(d)
 		s.single(d)
 		s.ensemble(d)
 	}

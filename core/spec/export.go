@@ -104,6 +104,7 @@ func (x *exporter) service(d *core.Declared) {
 	if s.Single && exclusiveVolume(s) == "" {
 		x.text("instances", core.InstancesSingle, "")
 	}
+	x.flag("node_pool", s.NodePool)
 	x.duration("grace", s.Grace, defaultGrace)
 	x.text("project", s.Project, "")
 	x.texts("depends_on", s.DependsOn)

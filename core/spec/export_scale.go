@@ -58,7 +58,7 @@ func (x *exporter) measured(name string, m core.Measured) {
 
 func (x *exporter) level(name string, measure core.ScaleMeasure, value *float64) {
 	switch {
-	case value == nil:
+	case value == nil, measure == core.MeasureFit:
 	case measure == core.MeasureCPU || measure == core.MeasureMemory:
 		x.share(name, *value, -1)
 	case measure == core.MeasureLatency:

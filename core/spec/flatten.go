@@ -58,6 +58,7 @@ func flatten(s *core.Spec) []leaf {
 			if s.EveryNode {
 				f.word("instances", core.InstancesEveryNode)
 			}
+			f.word("node_pool", when(s.NodePool, "true"))
 			if s.Single {
 				f.word("instances", core.InstancesSingle)
 			}

@@ -78,7 +78,8 @@ func (f *fields) texts(name string) []string {
 const labelAttribute = "node.labels."
 
 func normalAttribute(name string) string {
-	if name == "" || strings.Contains(name, ".") {
+	isOwnLabel := name == core.LabelPool || name == core.LabelHost
+	if isWhole := strings.Contains(name, ".") && !isOwnLabel; name == "" || isWhole {
 		return name
 	}
 	return labelAttribute + name

@@ -89,7 +89,7 @@ func (s *serviceDecoder) rollout(d *core.Declared) {
 // defaultStrategy depends on whether two instances may run beside each other.
 func defaultStrategy(s *core.Spec) core.Strategy {
 	switch {
-	case s.EveryNode:
+	case s.EveryNode, s.NodePool:
 		return core.StrategyRolling
 	case s.Single:
 		return core.StrategyRecreate
@@ -102,6 +102,9 @@ func defaultBounds(s *core.Spec) (surge, unavailable core.Bound) {
 	if s.EveryNode {
 		return "0", "1"
 	}
+	if s.NodePool {
+		return "1", "0"
+	}
 	return defaultSurge, "0"
 }
 
@@ -112,7 +115,7 @@ func defaultRollout(s *core.Spec) core.RolloutSpec {
 		KeepPrevious:     core.Duration(defaultKeep),
 		ProgressDeadline: core.Duration(defaultProgress),
 	}
-	if s.Single || s.EveryNode {
+	if s.Single || s.EveryNode || s.NodePool {
 		r.KeepPrevious = 0
 	}
 	return r

@@ -119,6 +119,9 @@ func (c *scaleChecker) targets() {
 		t := &c.Targets[i]
 		c.ruleName("target", t.Name, seen)
 		c.measured(&t.Measured, "target", t.Name)
+		if t.Measure == core.MeasureFit {
+			c.fit(t)
+		}
 		c.level(&t.Measured, "value", t.Value, "target", t.Name)
 		if !(t.Value > 0) {
 			c.wrong("Out of range",
@@ -134,6 +137,9 @@ func (c *scaleChecker) steps() {
 		t := &c.Steps[i]
 		c.ruleName("step", t.Name, seen)
 		c.measured(&t.Measured, "step", t.Name)
+		if t.Measure == core.MeasureFit {
+			c.wrong("Not for a step", `The measure fit has no thresholds. Write: target "fit" {}`, "step", t.Name)
+		}
 		if (t.Above == nil) == (t.Below == nil) {
 			c.wrong("One threshold", "A step needs either above, to add instances, or below, to remove some.", "step", t.Name)
 		}

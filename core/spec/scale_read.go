@@ -100,9 +100,12 @@ func (f *fields) rules(scale *core.ScaleSpec) {
 	f.each("target", func(name string, block *hcl.Block) {
 		t := f.read(block, scaleTargetSchema, below(f.path, "target", name)...)
 		target := core.ScaleTarget{Name: name, Measured: t.measured(name, block.LabelRanges[0])}
-		if t.given("value") {
+		switch {
+		case t.given("value"):
 			target.Value = t.level("value", target.Measure)
-		} else {
+		case target.Measure == core.MeasureFit: // it counts machines, and each is one instance
+			target.Value = 1
+		default:
 			t.require("value", fmt.Sprintf("A target needs the load that each instance should have: value = %s.",
 				exampleOf(target.Measure)))
 		}
@@ -235,7 +238,7 @@ func (f *fields) measured(name string, label hcl.Range) core.Measured {
 // measures are the valid measures, each with an example of a value.
 var measures = map[core.ScaleMeasure]string{
 	core.MeasureCPU: `"70%"`, core.MeasureMemory: `"80%"`, core.MeasureRequests: "120", core.MeasureInFlight: "50",
-	core.MeasureLatency: `"250ms"`, core.MeasureQuery: "50",
+	core.MeasureLatency: `"250ms"`, core.MeasureQuery: "50", core.MeasureFit: "1",
 }
 
 func exampleOf(m core.ScaleMeasure) string { return measures[m] }
@@ -255,7 +258,7 @@ var otherNames = map[string]core.ScaleMeasure{
 func unknownMeasure(name string) string {
 	known := make([]string, 0, len(measures))
 	for m := range measures {
-		if m != core.MeasureQuery {
+		if m != core.MeasureQuery && m != core.MeasureFit {
 			known = append(known, string(m))
 		}
 	}

@@ -15,6 +15,7 @@ var serviceSchema = &hcl.BodySchema{
 	Attributes: []hcl.AttributeSchema{
 		{Name: "count"},
 		{Name: "instances"},
+		{Name: "node_pool"},
 		{Name: "env"},
 		{Name: "grace"},
 		{Name: "project"},
@@ -72,6 +73,7 @@ func (e *evaluation) service(block *hcl.Block) {
 	}
 	d.Spec.Grace = s.duration("grace", defaultGrace, false)
 	s.instances()
+	d.Spec.NodePool = s.flag("node_pool")
 	s.volumes(&d)
 	d.StartWithout = s.texts("start_without")
 	s.readPorts() // first: others refer to them

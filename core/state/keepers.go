@@ -16,7 +16,7 @@ func ArtifactKeepers(r Reader, driver string) []string {
 	for _, name := range NodesWithDriver(r, driver, core.NodeDown) {
 		if member, _ := Members.Get(r, name); member.Role == core.RoleVoter {
 			voters = append(voters, name)
-		} else {
+		} else if member.Pool == "" { // a machine of a pool keeps nothing
 			workers = append(workers, name)
 		}
 	}

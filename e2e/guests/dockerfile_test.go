@@ -37,12 +37,15 @@ type workshop struct {
 	hypervisor *hypervisor.Hypervisor
 	mirror     *distro.Site
 	kernel     distro.Kernel // that the mirror offers
+	packages   []string      // that it offers besides a bootable system
 	bin, home  string
+	page       string // the guide
 }
 
-func newWorkshop(t *testing.T) *workshop {
+// newWorkshop has the files of a guide in the reader's folder, but no node yet.
+func newWorkshop(t *testing.T, page string, packages ...string) *workshop {
 	need.Root(t)
-	w := &workshop{bin: t.TempDir(), home: t.TempDir()}
+	w := &workshop{bin: t.TempDir(), home: t.TempDir(), page: page, packages: packages}
 	bin, err := harness.LibvirtBin()
 	harness.FailOn(t, err)
 	harness.FailOn(t, node.Link(w.bin, bin))
@@ -51,7 +54,7 @@ func newWorkshop(t *testing.T) *workshop {
 	w.mirror, err = distro.Start(t.Context())
 	harness.FailOn(t, err)
 	t.Cleanup(func() { harness.FailOn(t, w.mirror.Stop()) })
-	w.kernel, err = w.mirror.PublishKernel(t.Context(), distro.Older)
+	w.kernel, err = w.mirror.PublishKernel(t.Context(), distro.Older, packages...)
 	harness.FailOn(t, err)
 	harness.FailOn(t, w.mirror.Build(t.Context(), "debian:12", "FROM instar.invalid/base",
 		"RUN echo '"+w.mirror.Sources()+"' >/etc/apt/sources.list", `CMD ["bash"]`))
@@ -64,8 +67,18 @@ func newWorkshop(t *testing.T) *workshop {
 	t.Cleanup(func() { harness.FailOn(t, w.hypervisor.Stop()) })
 
 	harness.ScriptIn(t, w.home, "mkdir site; echo a-long-password >backup.password")
-	w.startNode(t, fmt.Sprintf("compute \"docker\" \"local\" { endpoint = %q }\n", w.mirror.Engine.Endpoint))
+	text, err := os.ReadFile(filepath.Join(harness.Built.Repository, page))
+	harness.FailOn(t, err)
+	for _, file := range guideFile.FindAllStringSubmatch(string(text), -1) {
+		path := filepath.Join(w.home, "site", file[2])
+		harness.FailOn(t, os.MkdirAll(filepath.Dir(path), 0o755))
+		harness.FailOn(t, os.WriteFile(path, []byte(file[1]), 0o600))
+	}
 	return w
+}
+
+func (w *workshop) dockerTarget() string {
+	return fmt.Sprintf("compute \"docker\" \"local\" { endpoint = %q }\n", w.mirror.Engine.Endpoint)
 }
 
 func (w *workshop) enter(command []string) []string { return w.hosts.Enter(1, command) }
@@ -89,7 +102,7 @@ func (w *workshop) try(script string) (string, error) {
 	cmd.Env = []string{
 		"HOME=" + w.home, "PATH=" + w.bin + ":" + os.Getenv("PATH"), "LANG=C.UTF-8", "INSTAR_ADDR=" + w.Node.Address,
 		"DOCKER_HOST=" + w.mirror.Engine.Endpoint, "SITE=http://" + w.hosts.Address(1),
-		"BACKUPS=" + w.home + "/backups", "ADVISORIES=" + w.home + "/kernel.json",
+		"BACKUPS=" + w.home + "/backups", "ADVISORIES=" + w.home + "/kernel.json", "PACKAGE=" + w.home + "/instar.deb",
 	}
 
 	out, err := cmd.CombinedOutput()
@@ -107,7 +120,7 @@ func (w *workshop) sh(script string) string {
 // follow types the commands of a section of the guide, and returns all their output.
 func (w *workshop) follow(section string) (all string) {
 	w.Helper()
-	for _, step := range harness.Tour(w.T, guide, section, 1) {
+	for _, step := range harness.Tour(w.T, w.page, section, 1) {
 		if strings.HasPrefix(step.Command, "instar vulnerabilities") { // a test is faster than a reader
 			w.AwaitOutput("CVE-2099-0001", "vulnerabilities")
 		}
@@ -161,12 +174,8 @@ func (w *workshop) underLoad(work func()) {
 // All parts share one image, because it takes long to build. Each of the nine guests needs over a minute of a core.
 func TestGuestsFromADockerfile(t *testing.T) {
 	soak.Only(t, soak.Host)
-	w := newWorkshop(t)
-	page, err := os.ReadFile(filepath.Join(harness.Built.Repository, guide))
-	harness.FailOn(t, err)
-	for _, file := range guideFile.FindAllStringSubmatch(string(page), -1) {
-		harness.FailOn(t, os.WriteFile(filepath.Join(w.home, "site", file[2]), []byte(file[1]), 0o600))
-	}
+	w := newWorkshop(t, guide)
+	w.startNode(t, w.dockerTarget())
 
 	w.part(t, "guide", w.followGuide)
 	w.part(t, "restore", func() { w.restoreOnAnEmptyNode(t) })
@@ -206,13 +215,17 @@ func (w *workshop) followGuide() {
 	w.follow("6. Show the auditor")
 }
 
-func (w *workshop) patchKernel() {
+// publishFix lets the mirror offer a newer kernel, and writes an advisory against the older one.
+func (w *workshop) publishFix() {
 	var err error
-	w.kernel, err = w.mirror.PublishKernel(w.Context(), distro.Newer)
+	w.kernel, err = w.mirror.PublishKernel(w.Context(), distro.Newer, w.packages...)
 	harness.FailOn(w.T, err)
 	advisory := strings.Replace(kernelAdvisory, "6.1.2-1", w.kernel.Version, 1)
 	harness.FailOn(w.T, os.WriteFile(w.home+"/kernel.json", []byte(advisory), 0o600))
+}
 
+func (w *workshop) patchKernel() {
+	w.publishFix()
 	w.MustContain(w.follow("5. Patch the kernel"), "Linux "+w.kernel.Release)
 	if bill := w.Must("sbom", "show", "site"); strings.Count(bill, "linux-image-6") != 1 {
 		w.Errorf("want one kernel:\n%s", bill)

@@ -96,6 +96,7 @@ func (c *controller) Round(ctx context.Context, _ loop.Due) (_ time.Duration, fa
 		{"replace the CA", ownStep(c.Cluster.AdvanceRotation)},
 		{"raise the level of stored formats", c.raiseLevel},
 		{"delete expired certificates", c.deleteExpired},
+		{"delete expired certificates of machines", c.expireRevoked},
 	} {
 		view := c.State.View() // with the changes of the step before
 		now, there := state.Clusters.Get(view, core.ClusterObject)

@@ -121,7 +121,7 @@ func (c *controller) removeDead(
 
 // keepsSingle names an instance beside which no other one must run, on a node that does not answer. Removing the node
 // lets another one begin, and whether that is safe only an operator can know. Empty: there is none.
-func keepsSingle(view *state.View, node string) string {
+func keepsSingle(view state.Reader, node string) string {
 	for id, inst := range state.Instances.By(view, state.ByNode, node) {
 		if state.RunsAlone(view, &inst) {
 			return id

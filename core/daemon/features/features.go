@@ -68,7 +68,7 @@ func Loops(l Leader) []loop.Loop {
 	}
 	all = append(all, problems.Loop(l.Problems))
 	if l.Members != nil {
-		all = append(all, members.Loop(*l.Members), members.WitnessLoop(*l.Members))
+		all = append(all, members.Loop(*l.Members), members.WitnessLoop(*l.Members), members.MachinesLoop(*l.Members))
 	}
 	return all
 }

@@ -54,22 +54,32 @@ func violation(c *core.Constraint, t *Target) (one, several string) {
 
 // Violation describes the first constraint that a target violates: "lacks rack=a"; empty if it meets all.
 func (t *Target) Violation(constraints []core.Constraint) string {
+	one, _ := t.violations(constraints)
+	return one
+}
+
+// violations is Violation for one target, and for several.
+func (t *Target) violations(constraints []core.Constraint) (one, several string) {
 	for i := range constraints {
-		if one, _ := violation(&constraints[i], t); one != "" {
-			return one
+		one, several = violation(&constraints[i], t)
+		if one != "" {
+			return one, several
 		}
 	}
-	return ""
+
+	// A machine of a pool can end at any time, so only a service that asks for it runs there.
+	if pool := t.Labels[core.LabelPool]; pool != "" && !slices.Contains(core.PoolsOf(constraints), pool) {
+		return "is in the pool " + pool, "are in the pool " + pool
+	}
+	return "", ""
 }
 
 // exclusion returns the reason why a target must not get instances of the request, even if it has room; empty if it
 // may.
 func (r *Request) exclusion(t *Target) (one, several string) {
-	for i := range r.Constraints { // first, because it would not help to bring the volumes to such a node
-		one, several = violation(&r.Constraints[i], t)
-		if one != "" {
-			return one, several
-		}
+	one, several = t.violations(r.Constraints) // first, because it would not help to bring the volumes to such a node
+	if one != "" {
+		return one, several
 	}
 	for _, v := range r.Volumes {
 		if v.Node != t.Node {

@@ -133,6 +133,9 @@ func (p *planner) isServing(inst *Instance) bool {
 		inst.Status.Phase < core.InstanceRunning || inst.Status.Phase.Over() {
 		return false
 	}
+	if p.v.isMachineDown(inst) { // its host may not have reported that yet
+		return false
+	}
 	routes := p.v.spec(inst.Revision).Routes
 	for i := range routes {
 		if inst.Status.Addresses[routes[i].Port] == "" && !inst.Status.Completed {

@@ -46,6 +46,9 @@ func (p *planner) deadline(r *core.Rollout) time.Time {
 	if !r.Current().Replace {
 		return late
 	}
+	if r.Phase >= core.RolloutSwitching && p.drainingMachine() != "" {
+		return p.now.Add(progress) // poolFailure decides whether that is the fault of the new machines
+	}
 	if p.maxExpected(r) > r.Rolling.Made {
 		return p.now.Add(progress) // the next batch has room only since now
 	}

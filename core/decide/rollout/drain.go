@@ -92,6 +92,9 @@ func (p *planner) latestGeneration() uint64 {
 // isUnrouted reports whether no data plane can have an instance: it was never in a route.
 func (p *planner) isUnrouted(i int) bool {
 	inst := &p.v.Instances[i]
+	if _, isMember := p.v.Pool.Machines[inst.ID]; isMember {
+		return false // instances of other services may be on its node
+	}
 	if len(p.v.Routes) == 0 {
 		return p.servedHeldRoute(inst) == nil
 	}
@@ -129,6 +132,9 @@ func (p *planner) destroyDrained() {
 func (p *planner) drainLag(inst *Instance) string {
 	if _, listed := p.listed[inst.ID]; listed {
 		return "a route still lists it"
+	}
+	if why := p.machineLag(inst); why != "" {
+		return why
 	}
 	deadline := inst.Drain.Add(p.drainTimeout(inst))
 	late := !p.now.Before(deadline)

@@ -121,6 +121,9 @@ func (p *planner) rollbackCause(r *core.Rollout) *core.Failure {
 	if f := askedFailure(r); f != nil {
 		return f
 	}
+	if f := p.poolFailure(r); f != nil {
+		return f
+	}
 	switch rolling := r.Current().Replace; {
 	case r.Kind == core.RolloutRollback && rolling:
 		return nil // the revision that it leaves still serves
@@ -288,6 +291,8 @@ func (p *planner) instanceFailure(i int) *core.Failure {
 		return inst.Locate(*f)
 	case inst.Status.Unhealthy != "":
 		return inst.Locate(core.Failure{Message: inst.Status.Unhealthy, Logs: inst.Status.SlowStart.Lines()})
+	case p.v.isMachineDown(inst):
+		return inst.Locate(core.Failure{Message: "its node is down"})
 	case inst.Status.Phase.Over():
 		return inst.Locate(core.Failure{Message: inst.Status.Phase.String()})
 	case p.v.node(&inst.Instance).State != NodeReady:

@@ -20,7 +20,10 @@ func (p *planner) cleanUpEnded(roles map[int]role) {
 				p.countFailure(i)
 			}
 		}
+		_, isMember := p.v.Pool.Machines[inst.ID]
 		switch {
+		case inst.Status.Phase == core.InstanceGone && isMember:
+			// Only this status proves that the machine has ended, so it stays until the node is removed.
 		case inst.Status.Phase == core.InstanceGone, p.v.isNodeRemoved(inst):
 			p.out.Forget = append(p.out.Forget, inst.ID)
 		case ended && inst.Desired != core.DesiredDestroy:
@@ -52,6 +55,7 @@ func (p *planner) reconcileInstances(roles map[int]role) {
 	p.reportDrift(roles)
 	p.drainInterrupted()
 	p.drainShutDown()
+	p.drainDownMachines()
 	p.reconcileMember()
 	for _, revision := range sortedKeys(p.groups) {
 		if _, ok := roles[revision]; ok {
@@ -64,6 +68,9 @@ func (p *planner) reconcileInstances(roles map[int]role) {
 		if revision, _ := p.replacingRevision(r); p.v.spec(revision).EveryNode {
 			p.rollNodes(r, roles)
 			return
+		}
+		if p.takeBackMachines(r) {
+			return // the next Plan counts them
 		}
 		p.limitCreation(r)
 		if r.Phase < core.RolloutSwitching {
@@ -246,6 +253,9 @@ func (p *planner) chooseSurplus(g *group, n int) []int {
 // chooseFromFullest picks n of the given instances, one after the other: each time the newest one of the zone, or else
 // the node, that has most of them left.
 func (p *planner) chooseFromFullest(healthy []int, n int) (out []int) {
+	if p.v.Pool.Machines != nil {
+		return p.emptiestFirst(healthy)[:min(n, len(healthy))]
+	}
 	nodes := map[string][]int{}
 	for _, i := range slices.SortedFunc(slices.Values(healthy), p.compareNewest) {
 		node := cmp.Or(p.v.Instances[i].Status.Zone, p.v.Instances[i].Node)

@@ -149,7 +149,7 @@ func (p *planner) hasReplacedAll(r *core.Rollout) bool {
 	revision, count := p.replacingRevision(r)
 	healthy, left := p.group(revision).healthy(), p.countRunning(replacedRevisions(r))
 	if healthy >= count && left == 0 {
-		return true
+		return p.hasSettled(r)
 	}
 	p.wait("%d of %d instances of revision %d serve, %d must still be replaced%s",
 		healthy, count, revision, left, p.failureDetail(revision))

@@ -41,6 +41,8 @@ type View struct {
 	Awaits []string
 	// Turn is that of Rollout in the release of several services.
 	Turn Turn
+	// Pool is the zero value unless the service is a pool of machines.
+	Pool Pool
 	// Ensemble is nil unless the service is a member of one.
 	Ensemble *Ensemble
 	// Shutdown is the zero value unless a machine shuts down, or Rollout is suspended.

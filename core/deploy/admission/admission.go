@@ -144,6 +144,7 @@ var rules = []rule{
 	checkCertificates,    // the traffic driver can use certificates from ACME
 	checkNeighbours,      // called services exist and allow the calls; dependencies have no circle
 	checkProjects,        // it may join its project; the plan names open ports
+	checkPools,           // a pool can join, holds no data, and stays while services ask for it
 	checkNotCalled,       // no service loses one that it calls
 	checkSticky,          // the traffic driver can keep clients at a revision
 	checkFilters,         // and has the settings of the routes

@@ -141,6 +141,7 @@ func newerAttributes(s *Proposed) []attribute {
 		{core.LevelWhole, "a task before_stop", isNew && len(rev.StopTasks()) > 0},
 		{core.LevelWhole, "http in a port", isNew && support.HasHTTPPort(rev)},
 		{core.LevelWhole, "direct or prefer", isNew && support.HasShortcut(rev)},
+		{core.LevelOutcomes, "node_pool", isNew && rev.NodePool},
 		{core.LevelOutcomes, "updates in a patch block", s.patch != nil && s.patch.Updates != ""},
 	}
 }

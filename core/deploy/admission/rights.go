@@ -24,12 +24,18 @@ func (g *Gate) Authorize(ctx context.Context, set core.Set) error {
 		if err := rights.CheckName(view, caller, &set.Services[i]); err != nil {
 			return err
 		}
+		if err := CheckPoolAccess(caller, "declare", set.Services[i].Name, &set.Services[i].Spec); err != nil {
+			return err
+		}
 		if err := rights.CheckQueries(ctx, view, &set.Services[i]); err != nil {
 			return err
 		}
 	}
 	for i := range set.Configs {
 		name := set.Configs[i].Name
+		if err := checkConfigOfPool(view, caller, name); err != nil {
+			return err
+		}
 		if caller.Role == core.AccessDeployer && !IsMounted(set.Services, name) {
 			return core.Errorf(core.CodeDenied, "%s may not store the config object %q: none of the applied services mounts it",
 				caller.Principal, name).WithObject(core.KindConfig, name).WithHint("leave it out, or mount it")

@@ -128,6 +128,8 @@ func readComputeTargets(r state.Reader) []place.Target {
 			continue
 		}
 		why := state.WhyClosed(r, name)
+		member, _ := state.Members.Get(r, name)
+		labels := member.Labels(node.Labels)
 		for _, t := range node.Targets {
 			if t.Kind != core.DriverCompute {
 				continue
@@ -141,7 +143,7 @@ func readComputeTargets(r state.Reader) []place.Target {
 			out = append(out, place.Target{
 				IsStarting: t.IsStarting(),
 				Key:        place.Key{Node: name, Driver: t.Driver, Name: t.Name},
-				Healthy:    t.Healthy, Reason: t.Reason, Closed: why, Labels: node.Labels, Version: t.Version, Capacity: t.Capacity,
+				Healthy:    t.Healthy, Reason: t.Reason, Closed: why, Labels: labels, Version: t.Version, Capacity: t.Capacity,
 			})
 		}
 	}

@@ -27,6 +27,7 @@ func Request(r state.Reader, service string, revision, count int, spec *core.Spe
 	} else {
 		req.Apart = nodesOfOthers(r, service, e)
 	}
+	req.Avoid = append(req.Avoid, endingMachines(r, spec)...)
 	return req
 }
 
@@ -34,7 +35,7 @@ func Request(r state.Reader, service string, revision, count int, spec *core.Spe
 func requestAnywhere(service string, revision, count int, spec *core.Spec) place.Request {
 	return place.Request{
 		Service: service, Revision: revision, Count: count, Resources: spec.Reserved(),
-		Driver: spec.Compute.Driver, Target: spec.Compute.Target, Constraints: spec.Constraints, Spread: spec.Spread,
+		Driver: spec.Compute.Driver, Target: spec.Compute.Target, Constraints: spec.Constraints, Spread: spreadOf(spec),
 	}
 }
 

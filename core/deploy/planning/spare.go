@@ -134,20 +134,24 @@ func SoleRoutes(r state.Reader, node string) []string {
 // instance that finds no place, it returns the reason.
 func Unplaced(r state.Reader, node string) map[string]string {
 	ledger, shared := place.NewLedger(), state.SharedTargets(r)
-	lost := map[string]core.Instance{}
+	lost, nodes := map[string]core.Instance{}, state.WithMachines(r, node)
 	for id, inst := range state.Instances.All(r) {
-		if inst.Node != node || shared[rollout.Compute{Driver: inst.Driver, Target: inst.Target}] {
+		if !slices.Contains(nodes, inst.Node) || shared[rollout.Compute{Driver: inst.Driver, Target: inst.Target}] {
 			ledger.Set(id, Claim(r, &inst))
 		} else if inst.Run == "" && inst.Desired == core.DesiredRun {
 			lost[id] = inst
 		}
 	}
-	others := slices.DeleteFunc(slices.Clone(ComputeTargets(r)), func(t place.Target) bool { return t.Node == node })
+	others := slices.DeleteFunc(slices.Clone(ComputeTargets(r)), func(t place.Target) bool {
+		return slices.Contains(nodes, t.Node)
+	})
 	out := map[string]string{}
-	for _, id := range slices.Sorted(maps.Keys(lost)) {
+	for _, id := range machinesFirst(r, lost) {
 		inst := lost[id]
 		revision, _ := state.Revisions.Get(r, core.RevisionID(inst.Service, inst.Revision))
-		if revision.Spec.EveryNode {
+		machine, _ := state.Members.Get(r, inst.Node)
+		getsNewMachine := machine.Pool != "" && out[machine.Pool] == ""
+		if revision.Spec.EveryNode || getsNewMachine {
 			continue
 		}
 		places, why := ledger.Place(requestAnywhere(inst.Service, inst.Revision, 1, &revision.Spec), others)

@@ -71,6 +71,7 @@ func ViewWith(
 	v.Data, v.Turn = readData(r, &v), readTurn(r, &v)
 	v.Shutdown, v.Counting = readShutdown(r, &v), readCounting(r, &v)
 	v.Targets, v.Nodes, v.Shared = trafficTargets(r), nodesOf(r), state.SharedTargets(r)
+	v.Pool = readPool(r, &v)
 	readEnsemble(r, &v)
 	keepDrainedNodeOpen(r, &v)
 	v.Paused = targets.WhyPaused(r, name)

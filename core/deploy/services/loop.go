@@ -2,6 +2,7 @@ package services
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -76,7 +77,18 @@ func (c *controller) Round(_ context.Context, due loop.Due) (time.Duration, erro
 // changed marks the services that changes affect. A change of a node may affect all, and so may a restore's end.
 func (c *controller) changed(changes []state.Change) {
 	view := c.State.View()
+	pools := map[string]bool{}
+	for _, m := range state.MachinesOfPools(view) {
+		pools[m.Pool] = true
+	}
 	for _, change := range changes {
+		// A pool waits for the instances on its machines, and for their services.
+		if slices.Contains([]core.Kind{core.KindInstance, core.KindInstanceStatus, core.KindService}, change.Kind) {
+			for pool := range pools {
+				c.queue.Add(pool, change.Seq)
+			}
+		}
+
 		switch change.Kind {
 		case core.KindInstance:
 			c.places.update(view, change.ID)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core/deploy/admission"
+	"github.com/instarhq/instar/core/platform/identity"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/planning"
@@ -42,6 +43,10 @@ func (c *Commands) OpenExec(
 		}
 		rev, _ := state.Revisions.Get(tx, core.RevisionID(service, inst.Revision))
 		if err := admission.CheckTaskOfCopy(tx, service, &rev.Spec, core.SessionTask); err != nil {
+			return err
+		}
+
+		if err := admission.CheckPoolAccess(identity.CallerOf(ctx), "run commands in", service, &rev.Spec); err != nil {
 			return err
 		}
 

@@ -121,7 +121,10 @@ func (f *Feature) nodeOf(r state.Reader, name, vulnerability string) core.PatchN
 		}
 	}
 	why, never := f.quorum(r, name)
-	switch {
+	switch member, _ := state.Members.Get(r, name); {
+	case member.Pool != "":
+		n.State, n.Note = core.StepSkipped, "it is a machine of a pool, which is replaced and not updated: "+
+			core.Command("patch run", member.Pool, "-derive").String()
 	case machine.Timeout == 0:
 		n.State, n.Note = core.StepRefused,
 			"the configuration of the node has no command to update its machine; "+nodesettings.CommandHint("maintenance")

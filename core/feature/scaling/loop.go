@@ -55,7 +55,7 @@ func (f *Feature) Loops() []loop.Loop {
 		Watches: []core.Kind{core.KindRouteStatus, core.KindScaling, core.KindRollout},
 		Writes:  writes,
 		Start:   func(*loop.Term) loop.Reconciler { return loop.RoundFunc(f.NewController(f.Autoscale).wakeServices) },
-	}}
+	}, f.fitLoop(writes)}
 }
 
 // Round decides at every tick, and between two ticks if the load rises.
@@ -192,15 +192,20 @@ func (t *turn) work(ctx context.Context, services <-chan *service) {
 		if !ok || !changes(t.view, &d) || t.between && !adds(t.view, &d) {
 			continue
 		}
-		err := t.apply(ctx, d, seq)
-		switch {
-		case err == nil:
-			t.log.Info("scaled", "service", d.Service, "from", d.From, "to", d.To, "mode", d.Mode, "why", d.Text)
-		case core.IsConflict(err) || ctx.Err() != nil:
-			t.log.Debug("the service has changed, deciding again at the next tick", "service", d.Service, "error", err)
-		default:
-			t.log.Warn("cannot scale a service, retrying", "service", d.Service, "in", scale.Tick, "error", err)
-		}
+		t.execute(ctx, d, seq)
+	}
+}
+
+// execute applies a decision. After a failure, the next tick decides again.
+func (t *turn) execute(ctx context.Context, d core.ScaleDecision, seq uint64) {
+	err := t.apply(ctx, d, seq)
+	switch {
+	case err == nil:
+		t.log.Info("scaled", "service", d.Service, "from", d.From, "to", d.To, "mode", d.Mode, "why", d.Text)
+	case core.IsConflict(err) || ctx.Err() != nil:
+		t.log.Debug("the service has changed, deciding again at the next tick", "service", d.Service, "error", err)
+	default:
+		t.log.Warn("cannot scale a service, retrying", "service", d.Service, "in", scale.Tick, "error", err)
 	}
 }
 

@@ -107,6 +107,9 @@ func (t *turn) sample(ctx context.Context, s *service, scaling *core.Scaling, co
 	from := s.last(t.at)
 	p := t.population(s, scaling)
 	p.Count = count
+	if pool, _ := state.Services.Get(t.view, s.name); pool.Fit != nil {
+		p.Fit = func(at time.Time) scale.Reading { return fitReading(&pool, at) }
+	}
 	s.start = cmp.Or(scale.StartTime(p.Instances), s.start)
 	p.Number = func(m *core.Measured, at time.Time) (float64, error) { return t.sources.query(ctx, m, at) }
 	if s.loaded == nil || s.loaded.err != nil {

@@ -53,7 +53,9 @@ type Config struct {
 	// destroys objects that the store does not have.
 	Current func(ctx context.Context) error
 	// Secrets returns the values of an instance's secrets by name.
-	Secrets      func(ctx context.Context, instance string) (map[string][]byte, error)
+	Secrets func(ctx context.Context, instance string) (map[string][]byte, error)
+	// MachineToken returns the join token for an instance of a pool. nil: the node is standalone.
+	MachineToken func(ctx context.Context, instance string) (string, error)
 	Certificates Certificates // of routes
 	// Relays returns the addresses at which this node's data planes reach instances of other nodes. nil: the node is
 	// standalone.

@@ -134,6 +134,9 @@ func (w *worker) createOnce(ctx context.Context) (sdk.Instance, error) {
 	if err := w.addSecrets(ctx, &spec); err != nil {
 		return sdk.Instance{}, err
 	}
+	if err := w.addJoinToken(ctx, &spec); err != nil {
+		return sdk.Instance{}, err
+	}
 	release, err := w.confirmVolumes(ctx, &spec)
 	if err != nil {
 		return sdk.Instance{}, err

@@ -26,6 +26,8 @@ const slowAfter = time.Second
 // goroutine performs the steps one after the other. It gets new information through observe, markMissing, setDesired
 // and setVerdict.
 type worker struct {
+	joinToken string // of a machine of a pool; only the goroutine that creates it has it
+
 	id     string
 	agent  *Agent
 	target *computeTarget

@@ -20,9 +20,11 @@ import (
 // publishNode writes this node with its targets to the store, if it has changed.
 func (a *Agent) publishNode(targets []core.Target) {
 	before, _ := state.Nodes.Get(a.view(), a.cfg.Node)
+	member, _ := state.Members.Get(a.view(), a.cfg.Node)
 	node := core.Node{
 		Format: core.Format, Name: a.cfg.Node, Version: a.cfg.Version, Architecture: runtime.GOARCH,
-		Labels: maps.Clone(a.cfg.Labels), Targets: keepReasons(before.Targets, withoutIsolation(a.blocked.addTo(targets))),
+		Labels:  maps.Clone(member.Labels(a.cfg.Labels)),
+		Targets: keepReasons(before.Targets, withoutIsolation(a.blocked.addTo(targets))),
 		Started: a.started, Key: a.cfg.Key, Subnets: a.subnets(), Direct: a.directNetwork(),
 		API: a.cfg.API, Level: a.cfg.Level, Scans: a.cfg.Scans(), VolumeProblems: a.volumes.Problems(),
 	}

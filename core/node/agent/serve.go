@@ -52,13 +52,18 @@ func (w *worker) check(ctx context.Context) {
 		return
 	}
 	w.recoverIP(ctx, &revision.Spec)
-	health.Run(ctx, health.Subject{
+	subject := health.Subject{
 		Checks: revision.Spec.Health, Addresses: status.Addresses, Routes: revision.Spec.Routes,
 		Command: w.newHealthCommand(), Freezes: &w.freezes, AllowLoopback: w.allowLoopback, AllowClosed: w.allowClosed,
 		Backend: w.backend(),
 		Last:    health.Verdict{Healthy: status.Healthy, Reason: status.Unhealthy, Unreached: status.Unreached},
 		Awaited: revision.Spec.Rollout.Strategy == core.StrategyRecreate,
-	}, w.setVerdict)
+	}
+	if revision.Spec.NodePool {
+		w.checkMachine(ctx, subject)
+		return
+	}
+	health.Run(ctx, subject, w.setVerdict)
 }
 
 // handleNews reports changes from the driver and the health checks. It returns true if the instance has ended.

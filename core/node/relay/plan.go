@@ -131,12 +131,10 @@ func (r *Relay) markEverything(view *state.View, o *outdated) {
 // planMembers returns the plan without its endpoints.
 func (r *Relay) planMembers(view *state.View) plan.Plan {
 	p := plan.Plan{Members: map[string]plan.Member{}, Recovering: !state.CurrentRecovery(view).Since.IsZero()}
+	for serial := range state.RevokedCertificates(view) {
+		p.Revoked = append(p.Revoked, serial)
+	}
 	for name, m := range state.Members.All(view) {
-		for _, c := range m.Certificates {
-			if c.Revoked {
-				p.Revoked = append(p.Revoked, c.Serial)
-			}
-		}
 		if node, _ := state.Nodes.Get(view, name); m.State != core.MemberRemoved && name != r.cfg.Node {
 			status, _ := state.NodeStatuses.Get(view, name)
 			p.Members[name] = plan.Member{

@@ -33,7 +33,8 @@ type loss struct {
 
 // survives reports whether a node would still answer.
 func (l *loss) survives(node string) bool {
-	return node != l.node && slices.ContainsFunc(l.Status.Members, func(m core.MemberView) bool {
+	isLost := slices.Contains(state.WithMachines(l.View, l.node), node)
+	return !isLost && slices.ContainsFunc(l.Status.Members, func(m core.MemberView) bool {
 		return m.Member.Name == node && m.Reachable
 	})
 }
@@ -126,7 +127,7 @@ func (l *loss) ofServices() (out []core.Risk) {
 	v, node := l.View, l.node
 	found, shared := map[string][]core.Risk{}, state.SharedTargets(v)
 	unplaced := planning.Unplaced(v, node)
-	for _, inst := range state.Instances.By(v, state.ByNode, node) {
+	for _, inst := range l.instances() {
 		isShared := shared[rollout.Compute{Driver: inst.Driver, Target: inst.Target}]
 		svc, _ := state.Services.Get(v, inst.Service)
 		if isServing(&inst) && inst.Revision == svc.Active && !isShared && found[inst.Service] == nil {
@@ -155,12 +156,23 @@ func (l *loss) ofServices() (out []core.Risk) {
 	return out
 }
 
+// instances returns those of the node, and of the machines that it runs.
+func (l *loss) instances() (all []core.Instance) {
+	for _, node := range state.WithMachines(l.View, l.node) {
+		for _, inst := range state.Instances.By(l.View, state.ByNode, node) {
+			all = append(all, inst)
+		}
+	}
+	return all
+}
+
 func isServing(inst *core.Instance) bool {
 	return inst.Run == "" && inst.Desired == core.DesiredRun && !inst.Waits
 }
 
 func (l *loss) ofInstance(inst *core.Instance, lacksRoom bool) []core.Risk {
-	if state.RunsAlone(l.View, inst) {
+	// The host of a lost machine destroys it, which proves that it is off.
+	if state.RunsAlone(l.View, inst) && !state.IsMachine(l.View, l.node) {
 		return costing(pause(core.LosesNoData),
 			finding(core.LossRunsOnce, core.SeverityWarning,
 				core.Hintf("when you are sure that the node is off: %s", core.Command("cluster remove", inst.Node)),

@@ -106,6 +106,7 @@ func (f *Finder) inState(v *state.View) []core.Risk {
 		serviceRisks(v),
 		healthRisks(v, f.Steady()),
 		undestroyedRisks(v),
+		poolRisks(v, now),
 		routeRisks(v),
 		admission.CopyRisks(v, now),
 		admission.RouteRisks(v, now),

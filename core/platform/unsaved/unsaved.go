@@ -141,7 +141,9 @@ func ofProcess(s *core.Spec, w *workload, config func(core.Mount) []byte) []Need
 		}
 	}
 	for _, m := range s.Mounts {
-		texts = append(texts, comment.ReplaceAllString(string(config(m)), ""))
+		if !s.NodePool { // its files name paths of the machines that it creates
+			texts = append(texts, comment.ReplaceAllString(string(config(m)), ""))
+		}
 	}
 	for _, match := range machinePath.FindAllStringSubmatch(strings.Join(texts, "\n"), -1) {
 		file := path.Clean(match[1])

@@ -434,6 +434,24 @@ service "worker" {
     }
   }
 }
+service "workers" {
+  node_pool = true
+
+  artifact {
+    source = "/srv/machine"
+  }
+
+  compute "process" {
+    command = ["boot"]
+  }
+
+  scale {
+    min = 1
+    max = 3
+
+    target "fit" {}
+  }
+}
 service "zoo" {
   compute "process" {
     command = ["zoo"]

@@ -2,7 +2,7 @@
 // scaling loop of the leader decides about 5,000 services. Kubernetes states that its HorizontalPodAutoscaler handles
 // the same number within its 15 s. Decisions per second are based on CPU time, so other load on the machine has no
 // influence. Then the load of a service on a real instard quadruples, and the benchmark measures the steps until a
-// new instance responds.
+// new instance responds. Last, a pool of machines lacks room, and grows.
 package main
 
 import (
@@ -91,6 +91,16 @@ func run(rounds, services, instances, steps int) error {
 	}
 	if steps > 0 {
 		more, err := react(ctx, steps)
+		if err != nil {
+			return err
+		}
+		rows = append(rows, more...)
+	}
+
+	if steps > 0 && os.Geteuid() != 0 {
+		fmt.Fprintln(os.Stderr, "bench scale: the pool is left out, because its machines need root")
+	} else if steps > 0 {
+		more, err := growPool(ctx, min(steps, 5))
 		if err != nil {
 			return err
 		}

@@ -25,16 +25,16 @@ type Kernel struct {
 	Version string // of its package
 }
 
-// PublishKernel makes the mirror offer a kernel and systemd, in place of Package. The first time, that needs the
-// machine's mirror.
-func (s *Site) PublishKernel(ctx context.Context, age Age) (k Kernel, err error) {
+// PublishKernel makes the mirror offer a kernel, systemd and more packages, in place of Package. The first time, that
+// needs the machine's mirror.
+func (s *Site) PublishKernel(ctx context.Context, age Age, more ...string) (k Kernel, err error) {
 	base, err := Archive(ctx, suite, "busybox")
 	if err != nil {
 		return k, err
 	}
-	packages := strings.TrimSuffix(base, ".tar") + "-kernels"
+	packages := strings.Join(append([]string{strings.TrimSuffix(base, ".tar"), "kernels"}, more...), "-")
 	if _, err := os.Stat(packages); err != nil {
-		if _, err := s.Shell(ctx, kernelsScript, packages, suite, base); err != nil {
+		if _, err := s.Shell(ctx, kernelsScript, append([]string{packages, suite, base}, more...)...); err != nil {
 			return k, err
 		}
 	}

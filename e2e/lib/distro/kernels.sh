@@ -1,4 +1,4 @@
-# Downloads what makes a system bootable, with two kernels: kernels.sh DIRECTORY SUITE ARCHIVE-OF-THE-SYSTEM
+# Downloads what makes a system bootable, with two kernels: kernels.sh DIRECTORY SUITE ARCHIVE-OF-THE-SYSTEM [PACKAGE...]
 # The directory gets the packages, and two indexes for apt. In Packages.old and Packages.new, linux-image-cloud-amd64
 # depends on the older and on the newer kernel. The files old and new have their releases.
 set -eu
@@ -30,8 +30,10 @@ cd archives
 head -n 1 ../releases >old
 tail -n 1 ../releases >new
 ! cmp -s old new || { echo "the mirror has only one kernel for $2" >&2; exit 1; }
+result=$1
+shift 3
 own apt-get -qq --download-only --no-install-recommends install "linux-image-$(cat old)" "linux-image-$(cat new)" \
-  systemd-sysv dbus systemd-resolved
+  systemd-sysv dbus systemd-resolved "$@"
 rm -rf partial lock
 for file in *%*; do [ ! -e "$file" ] || mv "$file" "$(echo "$file" | tr % _)"; done
 index *.deb >../common
@@ -46,4 +48,4 @@ for age in old new; do
   dpkg-deb --build ../meta $age.deb
   index $age.deb | cat ../common - >Packages.$age
 done
-mv -T "$work/archives" "$1"
+mv -T "$work/archives" "$result"

@@ -141,6 +141,9 @@ func (l *Lab) namespace(i int) string { return l.prefix + strconv.Itoa(i) }
 // file returns the file of the network namespace of host i.
 func (l *Lab) file(i int) string { return "/run/netns/" + l.namespace(i) }
 
+// Switch is the name of the network namespace with the bridge br0, to which all hosts are connected.
+func (l *Lab) Switch() string { return l.prefix + "sw" }
+
 // Address is the IP address of host i.
 func (l *Lab) Address(i int) string { return network + strconv.Itoa(i) }
 

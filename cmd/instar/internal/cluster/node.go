@@ -107,6 +107,9 @@ func (u commands) nodeRole(v *core.NodeView) string {
 	case v.Member == nil:
 		return ""
 	}
+	if v.Member.Pool != "" {
+		return "pool " + v.Member.Pool
+	}
 	return string(v.Member.Role)
 }
 

@@ -15,8 +15,8 @@ func (u commands) moduleCommand() *cli.Command {
 		Name: "module", Usage: "get the modules that come with instar",
 		Subcommands: []*cli.Command{{
 			Name: "get", Usage: "write a module into a folder, or update it", ArgsUsage: "NAME [DIR]",
-			Description: "The only module is postgres. DIR is modules/NAME by default; commit it with your declarations. " +
-				"A folder with changes of your own, or with a newer version, is refused. Needs no daemon, and " +
+			Description: "The modules are postgres and pool. DIR is modules/NAME by default; commit it with your " +
+				"declarations. A folder with changes of your own, or with a newer version, is refused. Needs no daemon, and " +
 				"changes no service.\n\nExample:\n  instar module get postgres",
 			Action: u.getModule,
 		}},

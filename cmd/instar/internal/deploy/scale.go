@@ -140,6 +140,10 @@ func (u commands) printExplanation(e *core.ScalingExplanation) error {
 				unknown = append(unknown, r.Name+": "+table.Clean(r.Failure))
 				continue
 			}
+			if measure == core.MeasureFit { // the sentence above has its reason
+				t.Row(r.Name, "–", "–", strconv.Itoa(r.Wants), "–", "–")
+				continue
+			}
 			now := amount(measure, r.Load/float64(max(r.Instances, 1)))
 			if r.Instances == 0 && r.Starting > 0 {
 				now = "warming up"

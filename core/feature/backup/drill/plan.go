@@ -118,6 +118,10 @@ func (o *Order) examine(r state.Reader, name string) *Service {
 		s.Skip("it did not serve when the backup was made")
 		return s
 	}
+	if s.Spec.NodePool {
+		s.Skip("it is a pool, whose machines have no data, and could not join a sandbox")
+		return s
+	}
 	if why := o.Drivers.WhyUntestable(&s.Spec); why != "" {
 		s.Skip(why)
 		return s

@@ -96,6 +96,7 @@ func Keepers(view *state.View) []string {
 		}
 		switch {
 		case !slices.ContainsFunc(node.Targets, func(t core.Target) bool { return t.Healthy && stores(view, name, &t) }):
+		case state.IsMachine(view, name): // its samples would end with it
 		case state.IsWitness(view, name):
 			witnesses = append(witnesses, name)
 		default:

@@ -206,6 +206,7 @@ func (r *configurer) printUnlisted() {
 	if others := r.unlisted(); len(others) > 0 {
 		r.Say("not listed, and so left out: %s\n", english.And(others))
 	}
+	r.printPools(r.status, "other settings")
 }
 
 // commandLine returns this command with a flag, for a hint.

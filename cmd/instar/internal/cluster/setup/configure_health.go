@@ -69,6 +69,9 @@ func (r *configurer) checkOthers(ctx context.Context, n *nodeChange) error {
 
 	for _, member := range status.Members {
 		name := member.Member.Name
+		if member.Member.Pool != "" {
+			continue // machines come and go
+		}
 		if err := checkReady(status, name); err != nil && name != n.Name && r.wasReady(name) {
 			return err
 		}

@@ -57,6 +57,7 @@ func (s *session) upgrade(ctx context.Context) (err error) {
 	if others := unlisted(status, machines); len(others) > 0 {
 		s.Say("    not listed, and so not upgraded: %s\n", english.And(others))
 	}
+	s.printPools(status, "the new package in its image")
 	if len(pending) > 0 {
 		if s.c.Bool("plan") {
 			return s.Show(s.c, result, func() error { return nil })
@@ -84,11 +85,26 @@ func namesOf(machines []*machine) []string {
 // unlisted returns the members that are not among the machines.
 func unlisted(status *core.ClusterStatus, machines []*machine) (names []string) {
 	for _, member := range status.Members {
-		if !slices.Contains(namesOf(machines), member.Member.Name) {
+		if member.Member.Pool == "" && !slices.Contains(namesOf(machines), member.Member.Name) {
 			names = append(names, member.Member.Name)
 		}
 	}
 	return names
+}
+
+// printPools says that the machines of pools are left out, and what changes them instead. status may be nil.
+func (s *session) printPools(status *core.ClusterStatus, remedy string) {
+	if status == nil {
+		return
+	}
+	pools := map[string]bool{}
+	for _, member := range status.Members {
+		pools[member.Member.Pool] = true
+	}
+	delete(pools, "")
+	for _, pool := range slices.Sorted(maps.Keys(pools)) {
+		s.Say("    the machines of the pool %s are left out: apply it with %s\n", pool, remedy)
+	}
 }
 
 // findMembers inspects the machines of the command line, or else all members.

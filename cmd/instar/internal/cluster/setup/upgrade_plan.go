@@ -35,7 +35,7 @@ func planUpgrade(status *core.ClusterStatus, machines []*machine) (pending []*ma
 		return pending, nil
 	}
 	for _, member := range status.Members {
-		if err := checkReady(status, member.Member.Name); err != nil {
+		if err := checkReady(status, member.Member.Name); err != nil && member.Member.Pool == "" {
 			return nil, fmt.Errorf("an upgrade needs all members, but %w", err)
 		}
 	}

@@ -19,11 +19,11 @@ import (
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
-//go:embed all:postgres
+//go:embed all:postgres all:pool
 var embedded embed.FS
 
 // versions has the version of each module. Any change after a release needs a higher one.
-var versions = map[string]int{"postgres": 2}
+var versions = map[string]int{"postgres": 2, "pool": 1}
 
 // sumFile has the name and the version of a module in its first line, and then the digests of its files.
 const sumFile = "module.sum"

@@ -49,3 +49,12 @@ export function inContext(instances, services, nodes) {
     return { ...view, isUnheard: silent.has(node), isWarm: revision > 0 && warm.get(service) === revision };
   });
 }
+
+/**
+ * @param {{leader?: boolean, member?: {role: string, pool?: string, host?: string}}} node A NodeView.
+ * @returns {string | undefined}
+ */
+export function nodeRole({ leader, member }) {
+  if (leader) return 'leader';
+  return member?.pool ? `pool ${member.pool}, on ${member.host}` : member?.role;
+}

@@ -6,7 +6,7 @@ import { count, percent, period } from '../lib/format.js';
 import { canCheckCluster, canReadAll } from '../lib/session.js';
 import { SECOND } from '../lib/time.js';
 import { isRollingOut } from '../model/rollout.js';
-import { isSilent, nodeState, serviceState } from '../model/states.js';
+import { isSilent, nodeRole, nodeState, serviceState } from '../model/states.js';
 import { filterBox, filtered } from '../ui/form.js';
 import { icon } from '../ui/icons.js';
 import { serviceBadge } from '../ui/objects.js';
@@ -119,7 +119,7 @@ function nodeHead(page, node, addresses, usage) {
   const measured = !isSilent(node) && usage.find((one) => one.node === node.name);
   return h('th', { scope: 'col', key: node.name, class: columnClass(page, node) },
     h('div.row', selector(page, 'node', node.name), isSupposedLost ? badge('if lost', 'warn') : badge(nodeState(node)),
-      muted(node.leader ? 'leader' : node.member?.role),
+      muted(nodeRole(node)),
       held.map(({ address, holders }) => badge(`holds ${address.ip.split('/')[0]}`, holders.length === 1 ? 'info' : 'bad'))),
     measured && gauges(measured));
 }

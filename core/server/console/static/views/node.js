@@ -5,7 +5,7 @@ import { h } from '../lib/dom.js';
 import { canAdminister, canOperate } from '../lib/session.js';
 import { findConcerns } from '../model/attention.js';
 import { byProtection } from '../model/data.js';
-import { inContext, isSilent, nodeState } from '../model/states.js';
+import { inContext, isSilent, nodeRole, nodeState } from '../model/states.js';
 import { plannedButton } from '../ui/dialog.js';
 import { instanceTable } from '../ui/objects.js';
 import { ago, badge, card, facts, heading, link, padded } from '../ui/parts.js';
@@ -44,7 +44,7 @@ function actions(view) {
 
 function machineFacts({ leader, member, node }, usage) {
   return padded(facts({
-    Role: leader ? 'leader' : member?.role,
+    Role: nodeRole({ leader, member }),
     Address: member?.address,
     Version: node?.version,
     Started: node && ago(node.started),

@@ -6,7 +6,7 @@ import { bytes, count, NONE, number } from '../lib/format.js';
 import { canCheckCluster, canOperate } from '../lib/session.js';
 import { SECOND } from '../lib/time.js';
 import { causesFirst } from '../model/attention.js';
-import { isSilent, nodeState } from '../model/states.js';
+import { isSilent, nodeRole, nodeState } from '../model/states.js';
 import { changeButton, plannedButton } from '../ui/dialog.js';
 import { nodeLink } from '../ui/objects.js';
 import { ago, badge, card, code, figures, heading, link, meter, padded, problem, withCommands } from '../ui/parts.js';
@@ -37,7 +37,7 @@ const render = ([rows, cluster, usage, losses]) => [
     columns: [
       ['Node', (row) => nodeLink(row.name)],
       ['State', (row) => badge(nodeState(row))],
-      ['Role', (row) => (row.leader ? 'leader' : (row.member?.role ?? NONE))],
+      ['Role', (row) => nodeRole(row) ?? NONE],
       ['Address', (row) => row.member?.address ?? NONE],
       ['Runs', (row) => link(`#/instances${queryString({ node: row.name })}`, isSilent(row) ? 'unknown' : count(row.instances, 'instance'))],
       ['Targets', (row) => h('div.row', row.node?.targets?.map(targetLink)), 'wide'],
