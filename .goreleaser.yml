@@ -144,6 +144,9 @@ nfpms:
       that an auditor can verify.
     license: Apache-2.0
     section: admin
+    mtime: "{{ .CommitDate }}" # two builds of one commit are equal
+    rpm:
+      buildhost: instar
     bindir: /usr/bin
     suggests: [keepalived, guestfish] # for floating addresses, and for scans of the disks of virtual machines
     recommends: [rsync, nftables, restic] # for moves of volumes, names of services, and backups

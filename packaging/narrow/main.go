@@ -1,5 +1,5 @@
 // Command narrow reads .goreleaser.yml, and prints it with only some platforms and programs. goreleaser has no flags
-// for that when it builds packages.
+// for that when it builds packages. It adds the licences of what those programs link.
 package main
 
 import (
@@ -14,22 +14,27 @@ import (
 )
 
 type config struct {
-	Dist   string
-	Builds []build
-	NFPMs  []pack
-	SBOMs  []any
-	Rest   map[string]any `yaml:",inline"`
+	Dist     string
+	Before   struct{ Hooks []string }
+	Archives []archive
+	Builds   []build
+	NFPMs    []pack
+	SBOMs    []any
+	Rest     map[string]any `yaml:",inline"`
 }
 
 type build struct {
-	ID                    string
+	ID, Main              string
+	Dir                   string         `yaml:",omitempty"`
 	Goos, Goarch, Targets []string       `yaml:",omitempty"`
 	Rest                  map[string]any `yaml:",inline"`
 }
 
 type pack struct {
-	IDs  []string
-	Rest map[string]any `yaml:",inline"`
+	IDs         []string
+	PackageName string `yaml:"package_name,omitempty"`
+	Contents    []content
+	Rest        map[string]any `yaml:",inline"`
 }
 
 func main() {
@@ -66,6 +71,8 @@ func run(platforms, programs []string, dist string) error {
 	if !kept["instar-scanner"] || !kept["linux/"+runtime.GOARCH] {
 		c.SBOMs = nil
 	}
+	c.addLicences()
+	c.fixFileInfo()
 	return yaml.NewEncoder(os.Stdout).Encode(c)
 }
 
