@@ -16,7 +16,7 @@ GOBENCH  = CGO_ENABLED=0 $(SCRATCH) $(GO) test -trimpath -run '^$$'
 TOUR     = $(addprefix ./cmd/,instard instar instar-compute-process instar-traffic-proxy instar-traffic-relay)
 
 .DEFAULT_GOAL := build
-.PHONY: help build scanner programs shop tour demo demo-disaster demo-patching test test-changed test-repeated soak lint proto proto-released screenshots generate chaos simulate dist site release-snapshot package require-sdk tidy clean bench-fleet bench-haproxy bench-metrics bench-policy benchmarks-short
+.PHONY: help build scanner programs shop tour demo demo-disaster demo-patching test test-changed test-repeated soak lint proto proto-released screenshots generate chaos simulate dist site release-snapshot package vulncheck require-sdk tidy clean bench-fleet bench-haproxy bench-metrics bench-policy benchmarks-short
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z%-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -153,6 +153,9 @@ release-snapshot: ## unsigned archives and packages of the working tree into dis
 
 package: ## Debian and RPM packages for this machine's processor alone, into dist/
 	PLATFORMS="$(or $(PLATFORMS),linux/$(shell $(GO) env GOARCH))" packaging/build $(VERSION) dist --skip archive --skip sbom
+
+vulncheck: build ## checks every program against Go's advisories; VULNDB is their address, or a folder
+	packaging/vulncheck "$(or $(VULNDB),https://vuln.go.dev)" build/bin/*
 
 require-sdk: ## after a change of sdk/ that is on main, and before a release: go.mod requires that sdk
 	packaging/require-sdk

@@ -1,4 +1,4 @@
-# Tests each change, and publishes `make dist` for a tag. CONTRIBUTING.md names the variables and secrets.
+# Tests each change, looks for advisories each week, and publishes `make dist` for a tag. CONTRIBUTING.md names the variables and secrets.
 name: ci
 
 on:
@@ -6,12 +6,15 @@ on:
   push:
     branches: [main]
     tags: ["v*"]
+  schedule:
+    - cron: "17 5 * * 1"
 
 permissions:
   contents: read
 
 jobs:
   test:
+    if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     # The tests need Debian, and root with network namespaces, mounts and a Docker of their own.
@@ -68,9 +71,20 @@ jobs:
           key: test-${{ steps.prepare.outputs.go }}-${{ hashFiles('**/go.sum', '.ci/tool', '.ci/*/package-lock.json') }}
       - run: .ci/run
 
+  vulncheck:
+    if: github.event_name == 'schedule' || github.ref_type == 'tag'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container:
+      image: golang:1.26-bookworm
+    steps:
+      - *checkout
+      - *prepare
+      - run: make vulncheck
+
   publish:
     if: github.ref_type == 'tag'
-    needs: test
+    needs: [test, vulncheck]
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     container:
