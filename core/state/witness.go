@@ -6,8 +6,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// IsWitness reports whether a node is there only for its vote: it is a voter without a compute target, and another voter
-// has one. If no voter has one, the voters are the servers of workers, and are meant to do the leader's work.
+// IsWitness reports whether a node is there only for its vote: it is a voter without a compute target, and another
+// voter has one. If no voter has one, the voters are the servers of workers, and are meant to do the leader's work.
 func IsWitness(r Reader, node string) bool {
 	if !isActiveVoter(r, node) || Nodes.Seq(r, node) == 0 || runsServices(r, node) {
 		return false

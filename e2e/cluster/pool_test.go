@@ -207,7 +207,8 @@ func TestPoolOutlivesAccidents(t *testing.T) {
 	s.At = (host + 1) % 3
 	s.Vanish(host)
 	s.await("a replacement of the machine", func() error {
-		if nodes := s.nodesOf("workers"); len(slices.DeleteFunc(nodes, func(n string) bool { return n == s.Names[host] })) < 2 {
+		nodes := slices.DeleteFunc(s.nodesOf("workers"), func(n string) bool { return n == s.Names[host] })
+		if len(nodes) < 2 {
 			return fmt.Errorf("machines run on %v", nodes)
 		}
 		return nil
@@ -286,7 +287,7 @@ func TestPoolKeepsItsDoorsShut(t *testing.T) {
   compute "process" { command = ["sleep", "infinity"] }
   rollout { bake = "0s" }
 }`, harness.Built.Hello)))
-	if nodes := s.nodesOf("plain"); slices.ContainsFunc(nodes, func(n string) bool { return !slices.Contains(s.Names, n) }) {
+	if nodes := s.nodesOf("plain"); len(nodes) != 6 || slices.Contains(nodes, machine) {
 		t.Errorf("it runs on %v", nodes)
 	}
 }

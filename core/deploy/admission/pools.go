@@ -15,7 +15,8 @@ func CheckPoolAccess(caller identity.Caller, action, service string, spec *core.
 	if !spec.NodePool || caller.Role == core.AccessAdmin {
 		return nil
 	}
-	return core.Errorf(core.CodeDenied, "%s may not %s the pool %q: its machines join the cluster, and read its whole state",
+	return core.Errorf(core.CodeDenied,
+		"%s may not %s the pool %q: its machines join the cluster, and read its whole state",
 		caller.Principal, action, service).WithObject(core.KindService, service).
 		WithHint("only an administrator can; operators can still patch, scale and roll back a pool")
 }

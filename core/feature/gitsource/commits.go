@@ -201,9 +201,9 @@ func (f *Feature) updateSourceStatus(
 // claimServices makes the services of a set those of a source. Its other services become undeclared.
 func claimServices(r state.Reader, source *core.Source, status *core.SourceStatus, d *declaration) error {
 	set := &d.set
-	declared := make([]string, len(set.Services))
+	var declared []string
 	for i := range set.Services {
-		declared[i] = set.Services[i].Name
+		declared = append(declared, set.Services[i].Name)
 		if owner := state.SourceOf(r, declared[i]); owner != "" && owner != source.Name {
 			return core.Errorf(core.CodeConflict, "service %q belongs to the source %q", declared[i], owner).
 				WithObject(core.KindService, declared[i]).

@@ -117,7 +117,7 @@ func readCluster(ctx context.Context, project *compose.Project, cluster leaderCl
 // runPass converts and evaluates the files once.
 func (f *follower) runPass(ctx context.Context, project *compose.Project, pass compose.Pass) (core.Set, error) {
 	variables, err := f.convertInTime(ctx, project)
-	if refusal, is := errors.AsType[*compose.Refusal](err); is {
+	if refusal, is := errors.AsType[*compose.RefusalError](err); is {
 		return core.Set{}, core.Errorf(core.CodeInvalid, "%w", err).WithHint("%s", strings.Join(refusal.Reasons[1:], "\n"))
 	}
 	if err != nil {

@@ -116,7 +116,8 @@ func (c *converter) writeBuild(s *service, b *block) {
 // exposedByBuild returns the TCP ports that the Dockerfile will give to an image.
 func (c *converter) exposedByBuild(s *service) (ports []int) {
 	from := s.Build
-	text := cmp.Or(from.DockerfileInline, c.disk.readSmall(c.disk.joinPath(c.disk.joinPath(c.dir, from.Context), from.Dockerfile)))
+	location := c.disk.joinPath(c.disk.joinPath(c.dir, from.Context), from.Dockerfile)
+	text := cmp.Or(from.DockerfileInline, c.disk.readSmall(location))
 	file, err := dockerfile.Parse(text, dockerfile.Options{Target: from.Target, Args: from.Args.ToMapping()})
 	if err != nil {
 		return nil // the build reports that

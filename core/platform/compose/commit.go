@@ -61,7 +61,8 @@ func OpenCommit(repository Repository, source *core.Source) (*Project, *Checkout
 			p.Overlay = file
 		}
 	}
-	return p, checkout, checkout.failure()
+	failure := checkout.failure()
+	return p, checkout, failure
 }
 
 // checkout returns the commit that has the files; nil: they are on the client's machine.
@@ -79,10 +80,10 @@ func (o *Options) budget() *budget {
 	return &o.checkout().budget
 }
 
-// Refusal is why a commit cannot be applied. It has all places at once, so that one more commit can mend them.
-type Refusal struct{ Reasons []string }
+// RefusalError is why a commit cannot be applied. It has all places at once, so that one more commit can mend them.
+type RefusalError struct{ Reasons []string }
 
-func (r *Refusal) Error() string { return r.Reasons[0] }
+func (r *RefusalError) Error() string { return r.Reasons[0] }
 
 // refuse adds a reason for which the files of a commit are refused. The client's files get notes instead.
 func (c *converter) refuse(at entry, format string, args ...any) {
@@ -295,7 +296,7 @@ func (c *converter) failure() error {
 	if c.refusals == nil {
 		return nil
 	}
-	return &Refusal{Reasons: c.refusals}
+	return &RefusalError{Reasons: c.refusals}
 }
 
 // RefuseMissingSecrets returns an error that names each secret of the files for which hasValue is false.

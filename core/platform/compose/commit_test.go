@@ -97,7 +97,7 @@ func specsByName(set *core.Set) map[string]core.Spec {
 }
 
 func reasonsOf(err error) []string {
-	if refusal, is := errors.AsType[*Refusal](err); is {
+	if refusal, is := errors.AsType[*RefusalError](err); is {
 		return refusal.Reasons
 	}
 	return []string{err.Error()}
@@ -135,7 +135,8 @@ func TestCommitGivesTheSetOfAFolderOrAListedRefusal(t *testing.T) {
 				t.Fatal(err)
 			}
 			dir, _ := machine.Abs(".")
-			byHand := &Project{Options: Options{Disk: machine, Files: Find(machine, "."), Out: ".", Name: "shop", IsSource: true}}
+			options := Options{Disk: machine, Files: Find(machine, "."), Out: ".", Name: "shop", IsSource: true}
+			byHand := &Project{Options: options}
 			if machine.isFile(OverlayFile) {
 				byHand.Overlay = OverlayFile
 			}
@@ -166,16 +167,17 @@ func TestCommitGivesTheSetOfAFolderOrAListedRefusal(t *testing.T) {
 const webService = "services:\n  web:\n    image: web\n"
 
 func TestRefusalOfACommitNamesItsPlace(t *testing.T) {
+	const ofWeb = "shop/compose.yaml:4: services.web."
 	listed := refusalsOfTheManual(t)
 	for archive, want := range map[string]string{
 		webService + "    build: .\n":                                           "shop/compose.yaml:4: ",
 		webService + "include: [other.yaml]\n":                                  "shop/compose.yaml:4: include",
-		webService + "    extends: {file: other.yaml, service: a}\n":            "shop/compose.yaml:4: services.web.extends.file",
-		webService + "    env_file: local.env\n":                                "shop/compose.yaml:4: services.web.env_file",
-		webService + "    environment: {URL: $DATABASE_URL}\n":                  "shop/compose.yaml:4: services.web.environment.URL",
-		webService + "    command: [run, --password, $P]\n":                     "shop/compose.yaml:4: services.web.command",
-		webService + "    hostname: $HOST\n":                                    "shop/compose.yaml:4: services.web.hostname",
-		webService + "    volumes: [~/data:/data]\n":                            "shop/compose.yaml:4: services.web.volumes",
+		webService + "    extends: {file: other.yaml, service: a}\n":            ofWeb + "extends.file",
+		webService + "    env_file: local.env\n":                                ofWeb + "env_file",
+		webService + "    environment: {URL: $DATABASE_URL}\n":                  ofWeb + "environment.URL",
+		webService + "    command: [run, --password, $P]\n":                     ofWeb + "command",
+		webService + "    hostname: $HOST\n":                                    ofWeb + "hostname",
+		webService + "    volumes: [~/data:/data]\n":                            ofWeb + "volumes",
 		webService + "    volumes: [./data:/data]\n":                            "Set directory",
 		webService + "    volumes: [./www:/www]\n-- www/index.html --\nhello\n": "Add :ro",
 

@@ -60,7 +60,8 @@ func (c *converter) fileTexts(s *service) (all []string) {
 		}
 	}
 	for _, use := range s.Configs {
-		all = append(all, c.project.Configs[use.Source].Content, c.disk.readSmall(c.absolute(c.project.Configs[use.Source].File)))
+		config := c.project.Configs[use.Source]
+		all = append(all, config.Content, c.disk.readSmall(c.absolute(config.File)))
 	}
 	if s.Build != nil {
 		dirs = append(dirs, c.absolute(s.Build.Context))

@@ -167,8 +167,9 @@ func (c *converter) sourceOf(v *volume) string {
 		v.adopt = core.ComposeVolume + c.project.Name + "/" + v.owner().Name
 		return ""
 	case strings.Contains(config.DriverOpts["o"], "bind") && config.DriverOpts["device"] != "":
-		c.refuseNodePath(use.service, types.ServiceVolumeConfig{Source: config.DriverOpts["device"], Target: use.mount.Target})
-		return c.onNode(config.DriverOpts["device"])
+		device := config.DriverOpts["device"]
+		c.refuseNodePath(use.service, types.ServiceVolumeConfig{Source: device, Target: use.mount.Target})
+		return c.onNode(device)
 	case len(config.DriverOpts) > 0 || cmp.Or(config.Driver, "local") != "local":
 		v.mustExist = true
 		v.isRemote = cmp.Or(config.Driver, "local") != "local" || remoteTypeRE.MatchString(config.DriverOpts["type"])

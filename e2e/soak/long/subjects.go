@@ -47,6 +47,11 @@ var subjects = []subject{
 			"cmd/instar/internal/cluster/setup/ core/platform/outbound/",
 		"e2e/*/settings* e2e/cluster/cluster_up e2e/drivers/vendor* e2e/cluster/wrong_address",
 	},
+	{
+		"core/pool core/state/pools core/cluster/machines core/cluster/members/machines core/decide/rollout/pool " +
+			"core/deploy/planning/pool core/feature/scaling/fit cmd/instar/internal/deploy/modules/pool/ e2e/lib/light/",
+		"e2e/cluster/pool*",
+	},
 
 	// Data.
 	{
@@ -84,7 +89,10 @@ var subjects = []subject{
 		"core/platform/compose core/platform/passwords cmd/instar/internal/deploy/project core/spec/overlay",
 		"e2e/compose/TestBesideCompose e2e/compose e2e/guides/compose",
 	},
-	{"cmd/instar/internal/deploy/build core/build core/spec/build core/platform/dockerfile", "e2e/compose/build e2e/compose/TestBesideCompose"},
+	{
+		"cmd/instar/internal/deploy/build core/build core/spec/build core/platform/dockerfile",
+		"e2e/compose/build e2e/compose/TestBesideCompose",
+	},
 	{"core/deploy/environments/ core/node/links/", "e2e/environments e2e/compose/network"},
 	{"plugins/traffic/ core/decide/routeset/ core/internal/filters/", "e2e/routes e2e/environments/links*"},
 	{"plugins/traffic/relay/ core/node/relay/", "e2e/cluster/wrong_address e2e/environments e2e/routes"},

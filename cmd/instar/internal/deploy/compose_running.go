@@ -39,7 +39,8 @@ func (p *composeProject) findBlankPasswords(ctx context.Context, api *client.Cli
 // lets clients reach them anyway.
 func (p *composeProject) findFailingChecks(ctx context.Context) {
 	isNew := func(name string) bool { return p.Options.Existing[name].Compute.Driver == "" }
-	if slices.ContainsFunc(p.Conversion.Services, isNew) && strings.Contains(string(p.Conversion.HCL), `health "command"`) {
+	if slices.ContainsFunc(p.Conversion.Services, isNew) &&
+		strings.Contains(string(p.Conversion.HCL), `health "command"`) {
 		p.Options.Failing = build.FindFailingChecks(ctx, p.Conversion.ComposeName)
 	}
 }

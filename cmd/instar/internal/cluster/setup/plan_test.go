@@ -92,7 +92,10 @@ func TestPlanUp(t *testing.T) {
 		{"bare, installed data named", "", "other n2 [configure check start init]"},
 		{"bare, bare, bare, bare, bare, bare", "", "voter 10.0.0.5:4748 worker 10.0.0.6:4748"},
 		{"member, member, member, member, bare, bare", "", "voter 10.0.0.5:4748 worker 10.0.0.6:4748"},
-		{"witness, bare, bare", "", "main n2 [install configure check start init] n3 [install configure check start join] n1"},
+		{
+			"witness, bare, bare", "",
+			"main n2 [install configure check start init] n3 [install configure check start join] n1",
+		},
 		{"member, member witness", "", "n1 [] n2 []"},
 		{"member, member witness targets", "", "n2: it cannot be a witness, because /etc/instar/instard.hcl has targets"},
 		{"bare, bare, bare, bare, bare, witness", "", "n6: it cannot be a witness, because it would be a worker"},

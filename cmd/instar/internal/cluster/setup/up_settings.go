@@ -97,7 +97,7 @@ func (r *configurer) planNewNode(p *nodePlan, cluster string, member settings.Se
 		return err
 	}
 
-	if n.machine.isWitness {
+	if n.isWitness {
 		if err := r.dir.RemoveTargets(n.Node); err != nil {
 			return err
 		}

@@ -159,7 +159,7 @@ func (d *Directory) Add(n Node, defaults Settings) error {
 	}))
 }
 
-// RemoveTargets writes into the file of a node that it gets none of the compute and traffic targets of the shared files.
+// RemoveTargets writes into the file of a node that it gets none of the shared compute and traffic targets.
 func (d *Directory) RemoveTargets(n Node) error {
 	isOfTarget := func(s Setting) bool {
 		isTarget := func(kind string) bool { return strings.HasPrefix(s.Blocks[0], kind+" ") }

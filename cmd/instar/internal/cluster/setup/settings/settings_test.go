@@ -210,7 +210,8 @@ func TestAWitnessGetsNoTargetOfTheSharedFiles(t *testing.T) {
 	for n, hasTargets := range map[*Node]bool{&witness: false, {Name: "n1", IsVoter: true}: true} {
 		got, err := d.For(*n)
 		text, _ := got.Render("")
-		if err != nil || strings.Contains(string(text), "local") != hasTargets || !strings.Contains(string(text), "data_dir") {
+		if err != nil || strings.Contains(string(text), "local") != hasTargets ||
+			!strings.Contains(string(text), "data_dir") {
 			t.Errorf("%s gets %s, %v", n.Name, text, err)
 		}
 	}
