@@ -36,9 +36,9 @@ func (s *poolSite) footprint(machines int) footprint {
 	harness.FailOn(s.T, err)
 	s.await("the end of the removed members", func() error {
 		for name := range boots {
-			_, err := s.api().StoredObject(s.Ctx, core.KindMember, name, 0)
-			if !slices.Contains(running, name) && !core.IsNotFound(err) {
-				return errors.Join(fmt.Errorf("%s is stored", name), err)
+			member, err := s.api().StoredObject(s.Ctx, core.KindMember, name, 0)
+			if slices.Contains(running, name) != (member != nil) {
+				return errors.Join(fmt.Errorf("%s is stored as %q", name, member), err)
 			}
 		}
 		return nil
