@@ -75,7 +75,8 @@ func TestHundredMachinesLeaveNothingBehind(t *testing.T) {
 
 	boots, err := s.pool.Boots()
 	t.Logf("%d machines have run (%v); after 10: %+v; after 100: %+v", len(boots), err, young, old)
-	if len(boots) < 100+machines || old.objects > young.objects || old.heap > 1.5*young.heap {
+	const problems = 2 // they are stored a minute after they begin, so one count may lack them
+	if len(boots) < 100+machines || old.objects > young.objects+problems || old.heap > 1.5*young.heap {
 		t.Error("the leader has grown, or too few machines were replaced")
 	}
 }

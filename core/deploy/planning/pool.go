@@ -61,6 +61,15 @@ func (m *machine) holds() string {
 	return ""
 }
 
+// isDown reports whether a machine has worked, and its node is down. One that still boots can miss heartbeats after it
+// has joined, and has the time of any instance that starts.
+func (m *machine) isDown(r state.Reader) bool {
+	node, _ := state.NodeStatuses.Get(r, m.Name)
+	instance, _ := state.InstanceStatuses.Get(r, m.Name)
+	hasWorked := instance.Verified || len(m.guests) > 0
+	return hasWorked && node.State == core.NodeDown
+}
+
 // readPool returns the nodes of a pool for its planner.
 func readPool(r state.Reader, v *rollout.View) (pool rollout.Pool) {
 	isPool := false
@@ -74,8 +83,7 @@ func readPool(r state.Reader, v *rollout.View) (pool rollout.Pool) {
 	machines := machinesOf(r, v.Service.Name)
 	pool.Machines = map[string]rollout.Machine{}
 	for rank, m := range machines {
-		status, _ := state.NodeStatuses.Get(r, m.Name)
-		pool.Machines[m.Name] = rollout.Machine{IsDown: status.State == core.NodeDown, Holds: m.holds(), Rank: rank}
+		pool.Machines[m.Name] = rollout.Machine{IsDown: m.isDown(r), Holds: m.holds(), Rank: rank}
 	}
 	if v.Rollout == nil || v.Rollout.Phase.Done() {
 		return pool

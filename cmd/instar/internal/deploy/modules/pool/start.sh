@@ -38,6 +38,11 @@ if [ ! -d /run/systemd/system ]; then
   exec instard -config /etc/instar/instard.hcl
 fi
 
-instard validate -config /etc/instar/instard.hcl
-systemctl restart --no-block instard.service
-exec journalctl --follow --boot --lines=all --output=cat --unit=instard.service
+print_log() { journalctl --boot --lines=all --output=cat --unit=instard.service "$@"; }
+
+# After a slow start, systemd tries again. Only a wrong configuration leaves the unit failed.
+if ! systemctl restart instard.service && systemctl is-failed --quiet instard.service; then
+  print_log
+  exit 1
+fi
+print_log --follow
