@@ -22,6 +22,13 @@ func Fit(r state.Reader, pool *core.Service) (wants int, why string) {
 		return pool.Count, "a machine is missing or starting"
 	}
 
+	// Its room is closed only until it answers again, or is replaced.
+	for _, m := range machines {
+		if status, _ := state.NodeStatuses.Get(r, m.Name); status.State == core.NodeUnreachable {
+			return pool.Count, "a machine does not answer"
+		}
+	}
+
 	needsAll := "the instances need all machines"
 	for name, svc := range state.ServicesIn(r, pool.Name) {
 		request, lacks := lackOf(r, &svc, pool.Name)

@@ -16,6 +16,7 @@ type poolScene struct {
 	machines   [][]int64 // the sizes of the instances on each
 	unplaced   int64     // the size of an instance without room; 0: there is none
 	isStarting bool      // the last machine is not verified
+	isSilent   bool      // the first machine misses heartbeats
 }
 
 func putNode(tx *state.Tx, name, driver, pool string) {
@@ -66,6 +67,10 @@ func (p poolScene) build(t *testing.T) *state.View {
 			putService(tx, core.Service{Name: "late", Count: 1, Unplaced: &core.Unplaced{Instances: 1}}, inPool(p.unplaced))
 		}
 
+		if p.isSilent {
+			state.NodeStatuses.Put(tx, "workers-0", core.NodeStatus{Format: core.Format, State: core.NodeUnreachable})
+		}
+
 		for i, sizes := range p.machines {
 			machine := fmt.Sprint("workers-", i)
 			putNode(tx, machine, "process", "workers")
@@ -95,6 +100,7 @@ func TestFitChangesAPoolByOneMachine(t *testing.T) {
 	}{
 		"no room":             {poolScene{machines: [][]int64{{60}}, unplaced: 60}, 2, "late lacks room"},
 		"a machine starts":    {poolScene{machines: [][]int64{{60}, {}}, unplaced: 60, isStarting: true}, 2, "starting"},
+		"a machine is silent": {poolScene{machines: [][]int64{{}}, unplaced: 60, isSilent: true}, 1, "does not answer"},
 		"room is there":       {poolScene{machines: [][]int64{{60}, {}}, unplaced: 60}, 2, "being placed"},
 		"too large":           {poolScene{machines: [][]int64{{60}}, unplaced: 101}, 1, "fits on no machine"},
 		"too large, and idle": {poolScene{machines: [][]int64{{60}, {}}, unplaced: 101}, 1, "fit on the others"},

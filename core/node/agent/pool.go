@@ -120,12 +120,15 @@ func machineFault(r state.Reader, name string) string {
 	member, hasJoined := state.Members.Get(r, name)
 	status, _ := state.NodeStatuses.Get(r, name)
 	node, hasReported := state.Nodes.Get(r, name)
+	instance, _ := state.InstanceStatuses.Get(r, name)
 	switch {
 	case !hasJoined:
 		return "it has not joined the cluster"
 	case member.State != core.MemberActive:
 		return "it was removed from the cluster"
 	case status.State == core.NodeDown:
+		return "its node is " + status.Text()
+	case status.State == core.NodeUnreachable && !instance.Verified: // it gets no instances, so it can replace nothing
 		return "its node is " + status.Text()
 	case !hasReported:
 		return "it has joined the cluster, but has not reported its targets"
