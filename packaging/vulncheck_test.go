@@ -23,7 +23,8 @@ const writeDatabase = `database() {
 func TestAdvisoryAgainstADependencyIsNoticed(t *testing.T) {
 	soak.Only(t)
 	dir := t.TempDir()
-	shell(t, dir, `CGO_ENABLED=0 go -C "$REPOSITORY" build -trimpath -ldflags '-s -w' -o "$PWD/program" ./packaging/narrow`)
+	shell(t, dir, `CGO_ENABLED=0 go -C "$REPOSITORY/packaging/narrow" build -trimpath -ldflags '-s -w' \
+		-o "$PWD/program"`)
 
 	for _, step := range []struct{ script, want string }{
 		{"mkdir db; fails check 2>&1", "has no index/modules.json"},
