@@ -10,6 +10,8 @@ var inside = map[string]string{
 	"backups":      "a trial needs it to restore; the restore pauses each job that writes to the repository",
 	"downloads":    "it only downloads",
 	"environments": "it acts through targets, and the restore pauses those that clusters can share",
+	"fit":          "it writes only the store",
+	"machines":     "a restored cluster has no former member",
 	"members":      "a restored cluster has no former member, and a CA of its own",
 	"nodes":        "it gives no lease of a paused target",
 	"patching":     "it only reads registries, and updates the machines of this cluster",

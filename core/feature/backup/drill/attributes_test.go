@@ -78,6 +78,7 @@ var otherFields = map[string]string{
 	"Compute.Driver":       "TestPlanNamesWhatItCannotTest",
 	"Compute.Config":       "TestEachAttributeOfADriverHasItsTreatment",
 	"Adopt":                "TestRehearsalOfAnAdoption in e2e/drills",
+	"NodePool":             "a drill skips a pool, whose machines have no data",
 	"KeepCount":            "the plan has turned it into Count",
 	"Routes.Drain":         "it limits the wait for requests, and a sandbox has none in flight",
 	"Rollout.KeepPrevious": "a rollback without warm instances proves more",

@@ -18,7 +18,7 @@ import (
 // the line of a released version.
 var postgresVersions = map[int]string{
 	1: "664cb64af1c7a112 e0a6d8edc385aed5",
-	2: "ff6f95b8a24a0648 83aa54b060721fc4",
+	2: "bf98224d65b359ee 560c6baa5b3a7be8",
 }
 
 // call returns a call of the module. Its inputs are separated by semicolons.
