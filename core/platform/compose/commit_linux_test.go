@@ -50,6 +50,7 @@ func FuzzCommitReadsNoFileOfTheMachine(f *testing.F) {
 	wasOpened := watchOpens(f, dir, filepath.Join(dir, "shop"))
 
 	f.Fuzz(func(t *testing.T, archive string) {
+		archive = strings.ReplaceAll(archive, "-- --", "-- a --") // txtar panics on a file without a name
 		t.Chdir(dir)
 		t.Setenv("HOME", dir)
 		repository := commitOf(strings.ReplaceAll(archive, "@", dir))
