@@ -78,8 +78,8 @@ func memberRisks(m *core.MemberView, hasLeader bool, add addRisk) {
 		remedy = core.Hintf("%s; if it runs, instard check there prints the rule that its firewall lacks", remedy)
 	}
 	if m.Member.Pool != "" && hasLeader {
-		remedy = core.Hintf("its pool replaces it, and removes it when its host reports it gone; if the host %s is off "+
-			"for good: %s", m.Member.Host, core.Command("cluster remove", name))
+		remedy = core.Hintf("its pool replaces it, and removes it when its host reports it gone; if you have made "+
+			"sure that the machine itself is off: %s", core.Command("cluster remove", name))
 	}
 	switch {
 	case m.Member.State == core.MemberLeaving:
