@@ -26,14 +26,14 @@ func (d *soundCompute) FindVolume(_ context.Context, query sdk.VolumeQuery) (sdk
 
 // Exec implements sdk.Executor.
 func (d *soundCompute) Exec(
-	_ context.Context, req sdk.ExecRequest, _ <-chan sdk.TerminalInput, stdout, _ io.Writer,
+	ctx context.Context, req sdk.ExecRequest, _ <-chan sdk.TerminalInput, stdout, _ io.Writer,
 ) (int, error) {
 	t, ok := d.world.find(d.name(req.ID))
 	if !ok {
 		return 0, sdk.NotFound("no instance named %q", req.ID)
 	}
 	if req.Attach {
-		return 0, d.attachPipes(t, stdout)
+		return 0, d.attachPipes(ctx, t, stdout)
 	}
 	if d.is("loses the status of a command") {
 		return 0, nil

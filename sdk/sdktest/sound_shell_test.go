@@ -123,7 +123,7 @@ func (d *soundCompute) stopProgram(ctx context.Context, p *program, grace time.D
 }
 
 // attachPipes runs the script of an instance with pipes, whose caller sends no input.
-func (d *soundCompute) attachPipes(t thing, stdout io.Writer) error {
+func (d *soundCompute) attachPipes(ctx context.Context, t thing, stdout io.Writer) error {
 	input, caller, err := os.Pipe()
 	if err != nil {
 		return err
@@ -133,6 +133,8 @@ func (d *soundCompute) attachPipes(t thing, stdout io.Writer) error {
 		return errors.Join(err, input.Close(), caller.Close())
 	}
 
+	// Over gRPC, a write succeeds although the caller's own has failed. Only the context then says that it has gone.
+	defer context.AfterFunc(ctx, func() { _ = output.Close() })()
 	_, err = io.Copy(stdout, output)
 	if !d.is("ends the input when its caller has gone") {
 		p.signal(syscall.SIGKILL)
