@@ -4,8 +4,8 @@ go 1.26.0
 
 require (
 	github.com/instarhq/instar/sdk v0.0.0-00010101000000-000000000000
-	github.com/zclconf/go-cty v1.20.0
-	golang.org/x/sys v0.49.0
+	github.com/zclconf/go-cty v1.20.1
+	golang.org/x/sys v0.51.0
 )
 
 require (
@@ -19,10 +19,10 @@ require (
 	github.com/mattn/go-colorable v0.1.16 // indirect
 	github.com/mattn/go-isatty v0.0.24 // indirect
 	github.com/oklog/run v1.2.0 // indirect
-	golang.org/x/net v0.62.0 // indirect
-	golang.org/x/text v0.43.0 // indirect
+	golang.org/x/net v0.65.0 // indirect
+	golang.org/x/text v0.45.0 // indirect
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20261012220534-4341edf3f941 // indirect
-	google.golang.org/grpc v1.85.0 // indirect
+	google.golang.org/grpc v1.86.0 // indirect
 	google.golang.org/protobuf v1.36.12 // indirect
 )
 
