@@ -11,7 +11,7 @@ require (
 	github.com/aws/aws-sdk-go-v2/service/s3 v1.111.0
 	github.com/aws/aws-sdk-go-v2/service/sts v1.49.0
 	github.com/aws/smithy-go v1.28.1
-	github.com/instarhq/instar/sdk v0.0.0-20270105082652-6ac9f7f5838b
+	github.com/instarhq/instar/sdk v0.0.0-20270105150307-4ce878613222
 	github.com/zclconf/go-cty v1.20.1
 )
 

@@ -4,7 +4,7 @@ go 1.26.8
 
 require (
 	github.com/distribution/reference v0.6.0
-	github.com/instarhq/instar/sdk v0.0.0-20270105082652-6ac9f7f5838b
+	github.com/instarhq/instar/sdk v0.0.0-20270105150307-4ce878613222
 	github.com/opencontainers/go-digest v1.0.0
 	github.com/opencontainers/image-spec v1.1.1
 	github.com/zclconf/go-cty v1.20.1

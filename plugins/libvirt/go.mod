@@ -6,7 +6,7 @@ require (
 	github.com/digitalocean/go-libvirt v0.0.0-20261013170128-efbbdf578ac8
 	github.com/diskfs/go-diskfs v1.9.4
 	github.com/dustin/go-humanize v1.1.0
-	github.com/instarhq/instar/sdk v0.0.0-20270105082652-6ac9f7f5838b
+	github.com/instarhq/instar/sdk v0.0.0-20270105150307-4ce878613222
 	github.com/klauspost/compress v1.20.3
 	github.com/opencontainers/go-digest v1.0.0
 	github.com/opencontainers/image-spec v1.1.1

@@ -5,7 +5,7 @@ go 1.26.8
 require (
 	github.com/dustin/go-humanize v1.0.1
 	github.com/hashicorp/go-hclog v1.6.3
-	github.com/instarhq/instar/sdk v0.0.0-20270105082652-6ac9f7f5838b
+	github.com/instarhq/instar/sdk v0.0.0-20270105150307-4ce878613222
 	github.com/oklog/ulid/v2 v2.1.2
 	github.com/prometheus/common v0.72.1
 	github.com/zclconf/go-cty v1.20.1
