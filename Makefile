@@ -7,6 +7,8 @@ NO_DWARF = -gcflags=all=-dwarf=false
 export GOFLAGS := $(NO_DWARF) $(filter-out $(NO_DWARF),$(shell $(GO) env GOFLAGS))
 # The product needs no C; the race detector does.
 STATIC   = CGO_ENABLED=0 $(GO) build -trimpath
+# The programs of instar also record their version, and that of the sdk.
+STAMPED  = $(STATIC) -toolexec "'$(CURDIR)/packaging/stamp-versions'" -ldflags "-s -w -X main.version=$(VERSION)"
 # What starts daemons has a folder of its own, and everything that belongs to it ends with the command.
 SCRATCH  = .ci/scratch
 # With other flags than those of STATIC, Go would compile all packages again.
@@ -24,15 +26,15 @@ help: ## this list
 build: programs scanner $(addprefix driver-,metrics libvirt kubernetes ec2) ## every binary into build/bin, and the example shop into build/shop
 
 driver-%: ## metrics, libvirt, kubernetes or ec2: the drivers of one module
-	cd plugins/$* && $(STATIC) -ldflags "-s -w" -o $(CURDIR)/build/bin/ ./cmd/...
+	cd plugins/$* && $(STAMPED) -o $(CURDIR)/build/bin/ ./cmd/...
 
 scanner: ## the scanner alone, which takes some minutes when it is built for the first time
 	@mkdir -p build/bin
-	cd plugins/scanner && $(STATIC) -ldflags "-s -w -X main.version=$(VERSION)" -o $(CURDIR)/build/bin/ ./cmd/instar-scanner
+	cd plugins/scanner && $(STAMPED) -o $(CURDIR)/build/bin/ ./cmd/instar-scanner
 
 programs: shop ## only the main module, because the others take long to build
 	@mkdir -p build/bin
-	$(STATIC) -ldflags "-s -w -X main.version=$(VERSION)" -o build/bin/ ./cmd/...
+	$(STAMPED) -o build/bin/ ./cmd/...
 
 shop:
 	@for version in 1 2 3; do mkdir -p build/shop/$$version && \

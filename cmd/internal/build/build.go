@@ -28,7 +28,8 @@ func SDK() string {
 		return ""
 	}
 	for _, module := range info.Deps {
-		if module.Path == sdk && module.Replace == nil && module.Version != "(devel)" {
+		// Only a downloaded module has a checksum. The version of any other may exist nowhere.
+		if module.Path == sdk && module.Sum != "" {
 			return module.Version
 		}
 	}
