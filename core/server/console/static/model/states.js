@@ -51,10 +51,12 @@ export function inContext(instances, services, nodes) {
 }
 
 /**
- * @param {{leader?: boolean, member?: {role: string, pool?: string, host?: string}}} node A NodeView.
+ * @param {{leader?: boolean, member?: {name?: string, role: string, pool?: string, host?: string}}} node A NodeView.
  * @returns {string | undefined}
  */
 export function nodeRole({ leader, member }) {
   if (leader) return 'leader';
-  return member?.pool ? `pool ${member.pool}, on ${member.host}` : member?.role;
+  if (!member?.pool) return member?.role;
+  // At a provider that names no zone, a machine counts as its own host.
+  return member.host === member.name ? `pool ${member.pool}` : `pool ${member.pool}, on ${member.host}`;
 }
