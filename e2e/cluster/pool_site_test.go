@@ -44,6 +44,7 @@ func openPoolSite(t *testing.T, limit time.Duration) *poolSite {
 		o.Member = `node_grace = "20s"`
 		o.NodeConfig = func(i int) string {
 			config := fmt.Sprintf("%straffic \"proxy\" \"edge%d\" {}\n", light.HostTarget, i)
+			config += "maintenance { command = [\"/bin/true\"] }\n"
 			if i == 1 {
 				config += fmt.Sprintf("compute \"terraform\" \"cloud\" { modules = [%q] }\n", dir)
 			}

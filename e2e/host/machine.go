@@ -21,6 +21,8 @@ const DataDisk = "/dev/ubdb"
 // Machine is a Debian machine with one processor. It is the host with its number in a lab: the lab can unplug it, but
 // cannot cut single links to it. Its disks keep their content from one boot to the next.
 type Machine struct {
+	MemoryMiB int // for the next boot
+
 	lab    *lab.Lab
 	number int
 	image  Image
@@ -36,7 +38,7 @@ type Machine struct {
 // New prepares a machine that is switched off. It keeps its files in the new folder dir, whose path must be short
 // enough for sockets.
 func New(ctx context.Context, l *lab.Lab, number int, image Image, dir string) (*Machine, error) {
-	m := &Machine{lab: l, number: number, image: image, dir: dir, off: make(chan struct{})}
+	m := &Machine{MemoryMiB: 2048, lab: l, number: number, image: image, dir: dir, off: make(chan struct{})}
 	close(m.off)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, err
@@ -121,7 +123,7 @@ func (m *Machine) Boot(ctx context.Context, withData bool) error {
 // kernel returns the command line of the kernel.
 func (m *Machine) kernel(withData bool) []string {
 	args := []string{
-		m.image.file("linux.uml"), "mem=2048M", "umid=uml", "uml_dir=" + m.dir,
+		m.image.file("linux.uml"), fmt.Sprintf("mem=%dM", m.MemoryMiB), "umid=uml", "uml_dir=" + m.dir,
 		"ubda=" + pathOf(m.root), "root=/dev/ubda", "rw",
 		"con=null", "con0=null,fd:1", "ssl=null", "loglevel=3", "systemd.show_status=yes", "systemd.log_color=no",
 		"systemd.hostname=" + m.Name(),

@@ -3,10 +3,12 @@
 package light
 
 import (
+	"context"
 	"embed"
 	"fmt"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -124,6 +126,17 @@ func (p *Pool) Running() map[string]int {
 		}
 	}
 	return running
+}
+
+// Unplug disconnects the network cable of a machine.
+func (p *Pool) Unplug(ctx context.Context, machine string) error {
+	// The folder of its record has the number of its port on the switch.
+	const unplug = `record=$(grep -l "^$0 " "$1"/*/booted); ip -n "$2" link set "m$(basename "${record%/*}")" down`
+	out, err := exec.CommandContext(ctx, "sh", "-ec", unplug, machine, p.addresses(), p.Lab.Switch()).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("unplug %s: %w: %s", machine, err, out)
+	}
+	return nil
 }
 
 // Memory returns the bytes of memory that each machine reports: those of the whole computer.
