@@ -87,6 +87,7 @@ func (m *member) run() {
 	m.await("an answer of "+m.name, func() bool {
 		select {
 		case err := <-ended:
+			ended <- err // for stop
 			m.Fatalf("%s ended at its start: %v", m.name, err)
 		default:
 		}

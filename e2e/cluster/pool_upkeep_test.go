@@ -19,6 +19,8 @@ const withOldPackages = `program() { printf '#!/bin/sh\n%s\n' "$2" >$1; chmod +x
 	program sudo 'shift; exec "$@"'; program systemctl 'echo active'
 	program dpkg 'case $* in *--compare*) exit 1;; *) echo amd64;; esac'
 	program dpkg-query 'case $* in *Version*) echo 1;; esac'
+	program instard 'PATH=${PATH#*:}; [ $1 != try ] || { shift; set -- try -config $root/instard.hcl "$@"; }
+		exec instard "$@"'
 	umask 022; mkdir -p p/DEBIAN
 	printf 'Package: instar\nVersion: 2\nArchitecture: amd64\nMaintainer: m\nDescription: d\n' >p/DEBIAN/control
 	dpkg-deb -b p new.deb`
