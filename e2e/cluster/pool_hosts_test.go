@@ -114,6 +114,8 @@ func TestPoolOnHalfBrokenHosts(t *testing.T) {
 	}
 }
 
+func isDestroyed(v core.InstanceView) bool { return v.Instance.Desired == core.DesiredDestroy }
+
 func TestMachinesAreReplacedByAge(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -129,8 +131,9 @@ func TestMachinesAreReplacedByAge(t *testing.T) {
 	s.release("first")
 	s.await("the end of the old machines", func() error {
 		running := s.pool.Running()
-		if len(running) > 3 {
-			t.Errorf("%v run", running)
+		// The next machine may begin while the host destroys the last one.
+		if wanted := slices.DeleteFunc(s.instances("workers"), isDestroyed); len(wanted) > 3 {
+			t.Errorf("more than one machine is being replaced: %+v", wanted)
 		}
 		if slices.ContainsFunc(old, func(name string) bool { return running[name] != 0 }) {
 			return fmt.Errorf("%v run", running)

@@ -1,6 +1,8 @@
 package planning
 
 import (
+	"cmp"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/patch"
 	"github.com/instarhq/instar/core/state"
@@ -26,6 +28,10 @@ func Aging(r state.Reader, service string) (patch.Aging, bool) {
 	}
 	standings := state.StandingsOf(r)
 	for id, inst := range state.Instances.By(r, state.ByService, service) {
+		// The drain of a machine has no deadline. If one is blocked, the pool must not double, and empty all old ones.
+		if inst.Desired == core.DesiredDrain && state.IsMachine(r, id) {
+			a.Busy = cmp.Or(a.Busy, "machine "+id+" is being drained")
+		}
 		if inst.Revision != svc.Active || inst.Desired != core.DesiredRun {
 			continue
 		}
