@@ -19,8 +19,6 @@ const withOldPackages = `program() { printf '#!/bin/sh\n%s\n' "$2" >$1; chmod +x
 	program sudo 'shift; exec "$@"'; program systemctl 'echo active'
 	program dpkg 'case $* in *--compare*) exit 1;; *) echo amd64;; esac'
 	program dpkg-query 'case $* in *Version*) echo 1;; esac'
-	program instard 'PATH=${PATH#*:}; [ $1 != try ] || { shift; set -- try -config $root/instard.hcl "$@"; }
-		exec instard "$@"'
 	umask 022; mkdir -p p/DEBIAN
 	printf 'Package: instar\nVersion: 2\nArchitecture: amd64\nMaintainer: m\nDescription: d\n' >p/DEBIAN/control
 	dpkg-deb -b p new.deb`
@@ -61,7 +59,8 @@ func TestUpkeepBesideAPool(t *testing.T) {
 
 	home := s.prepareSSH()
 	s.overSSH(home, "cluster configure -pull nodes ops@n1 n2 n3")
-	for _, line := range []string{"cluster configure -plan nodes", "cluster upgrade -plan new.deb"} {
+	// -force skips a check that needs data_dir in the settings with which the hosts have started.
+	for _, line := range []string{"cluster configure -plan -force nodes", "cluster upgrade -plan new.deb"} {
 		out := s.overSSH(home, line+" ops@n1 n2 n3")
 		if !strings.Contains(out, "the pool workers are left out") || strings.Contains(out, machines[0]) {
 			t.Errorf("%s does not leave the machines out", line)
