@@ -21,7 +21,8 @@ func AddressPeers(r Reader, ip string) []AddressPeer {
 	var peers []AddressPeer
 	for name, node := range Nodes.All(r) {
 		member, isMember := Members.Get(r, name)
-		if !isMember || !slices.ContainsFunc(node.Targets, isDataPlane) {
+		// Each new or ended machine of a pool would change the configuration of keepalived on all peers.
+		if !isMember || member.Pool != "" || !slices.ContainsFunc(node.Targets, isDataPlane) {
 			continue
 		}
 		for _, text := range node.Subnets {

@@ -67,8 +67,12 @@ func TestUpkeepBesideAPool(t *testing.T) {
 		}
 	}
 
-	s.Must("backup", "init", filepath.Join(s.Dir, "repository"), "-password-file", s.File("a long password"))
-	s.Must("backup", "create")
+	saved := s.Must("backup", "init", filepath.Join(s.Dir, "repository"), "-password-file", s.File("a long password")) +
+		s.Must("backup", "create")
+	if vulnerable := s.show("vulnerabilities"); strings.Contains(saved+vulnerable, machines[0]) {
+		t.Errorf("a machine lacks restic and the scanner, and needs neither:\n%s", saved)
+	}
+	s.show("cluster", "check")
 	if out := s.show("backup", "drill"); !strings.Contains(out, "it is a pool") {
 		t.Error("the drill does not skip the pool")
 	}
@@ -76,7 +80,8 @@ func TestUpkeepBesideAPool(t *testing.T) {
 		t.Errorf("the machines were %v, and are %v", machines, now)
 	}
 
-	out := s.show("patch", "run", "-nodes", "-yes", "n1", "n2", "n3", machines[0])
+	// Each route is on one host. The command restarts nothing, so the routes go on.
+	out := s.show("patch", "run", "-nodes", "-yes", "-interrupt", "n1", "n2", "n3", machines[0])
 	if strings.Count(out, "patched") < 3 || !strings.Contains(out, "instar patch run workers -derive") {
 		t.Error("the patch must update the hosts, and name the command for the machine")
 	}

@@ -115,6 +115,9 @@ var derivedRunning = state.DerivePerService(running)
 func (b *builder) machines() []core.ArtifactView {
 	var out []core.ArtifactView
 	for name, m := range state.Machines.All(b) {
+		if node, _ := state.Nodes.Get(b, name); state.IsMachine(b, name) && !node.Scans {
+			continue // the artifact of its pool stands for it
+		}
 		out = append(out, core.ArtifactView{
 			Node: name, Revisions: []int{}, Driver: core.MachineBills, Digest: m.Packages, Source: m.System,
 			Instances: []string{},

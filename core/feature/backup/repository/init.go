@@ -81,7 +81,7 @@ func (s *Service) describeUnfitPeers(address string) (warnings []string) {
 	r := s.State.View()
 	for name, node := range state.Nodes.All(r) {
 		err := restic.Program{Version: node.Restic, Stores: node.ResticStores}.Check(address)
-		if isPeer := name != s.Node.Node && !state.IsRemoved(r, name); isPeer && err != nil {
+		if isPeer := name != s.Node.Node && hasPart(r, name); isPeer && err != nil {
 			warnings = append(warnings, "node "+name+" cannot make backups: "+backups.Describe(err))
 		}
 	}

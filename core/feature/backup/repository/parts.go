@@ -38,6 +38,11 @@ func dataVolumes(r state.Reader) (all []core.Volume) {
 	return all
 }
 
+// hasPart reports whether a node saves its configuration. That of a pool's machine is in the revision of the pool.
+func hasPart(r state.Reader, node string) bool {
+	return !state.IsRemoved(r, node) && !state.IsMachine(r, node)
+}
+
 // planBackup returns the transfers of a backup. Those that cannot work have failed already.
 func planBackup(r state.Reader, job string) (all []core.BackupTransfer) {
 	stored, _ := state.BackupRepository(r)
@@ -49,7 +54,7 @@ func planBackup(r state.Reader, job string) (all []core.BackupTransfer) {
 		all = append(all, t)
 	}
 	for name := range state.Nodes.All(r) {
-		if !state.IsRemoved(r, name) {
+		if hasPart(r, name) {
 			add(core.BackupPart{Node: name}, "")
 		}
 	}

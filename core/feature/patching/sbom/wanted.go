@@ -115,18 +115,20 @@ func (w *wanted) maker(r state.Reader, failures int) (node string, scans bool) {
 			could = append(could, n)
 		}
 	}
-	if len(runs) > 0 {
-		could = runs
+
+	// A scanner counts more than the artifact, which a node can fetch. The machines of a pool mostly have none.
+	for _, nodes := range [][]core.Node{withScanners(runs), withScanners(could), runs, could} {
+		if len(nodes) > 0 {
+			slices.SortFunc(nodes, func(a, b core.Node) int { return cmp.Compare(w.rank(a.Name), w.rank(b.Name)) })
+			chosen := &nodes[failures%len(nodes)]
+			return chosen.Name, chosen.Scans
+		}
 	}
-	if slices.ContainsFunc(could, func(n core.Node) bool { return n.Scans }) {
-		could = slices.DeleteFunc(could, func(n core.Node) bool { return !n.Scans })
-	}
-	if len(could) == 0 {
-		return "", false
-	}
-	slices.SortFunc(could, func(a, b core.Node) int { return cmp.Compare(w.rank(a.Name), w.rank(b.Name)) })
-	chosen := &could[failures%len(could)]
-	return chosen.Name, chosen.Scans
+	return "", false
+}
+
+func withScanners(nodes []core.Node) []core.Node {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n core.Node) bool { return !n.Scans })
 }
 
 // rank distributes artifacts over nodes.

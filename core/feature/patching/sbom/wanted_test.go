@@ -55,6 +55,17 @@ func TestOneNodeMakesAnSBOM(t *testing.T) {
 	}
 }
 
+func TestNodeWithAScannerStandsIn(t *testing.T) {
+	c := newCluster(t)
+	c.node("n1", true) // runs nothing
+	c.node("worker", false)
+	c.service("web", "sha256:1", "worker")
+	view := c.state.View()
+	if node, scans := wantedOf(view)["docker@sha256:1"].maker(view, 0); node != "n1" || !scans {
+		t.Errorf("the SBOM is made by %q", node)
+	}
+}
+
 // Without a scanner, one node reports that once. When a node gets a scanner, it creates the SBOM.
 func TestScannerIsInstalledLater(t *testing.T) {
 	c := newCluster(t)

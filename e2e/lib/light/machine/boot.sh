@@ -22,6 +22,9 @@ mkdir /run/etc
 cp -a /etc/passwd /etc/group /etc/nsswitch.conf /etc/alternatives /run/etc
 mount --bind /run/etc /etc
 
+# Like the image of the guide, it has no restic.
+! restic=$(command -v restic) || mount --bind /dev/null "$restic"
+
 [ -z "${BROKEN:-}" ] || touch "/etc/$BROKEN"
 [ ! -e /etc/never-joins ] || exec sleep infinity
 
