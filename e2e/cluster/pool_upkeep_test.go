@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -69,7 +70,8 @@ func TestUpkeepBesideAPool(t *testing.T) {
 
 	saved := s.Must("backup", "init", filepath.Join(s.Dir, "repository"), "-password-file", s.File("a long password")) +
 		s.Must("backup", "create")
-	if vulnerable := s.show("vulnerabilities"); strings.Contains(saved+vulnerable, machines[0]) {
+	isMachineUnknown := regexp.MustCompile(`[!,] node workers-`).MatchString(s.show("vulnerabilities"))
+	if isMachineUnknown || strings.Contains(saved, machines[0]) {
 		t.Errorf("a machine lacks restic and the scanner, and needs neither:\n%s", saved)
 	}
 	s.show("cluster", "check")
