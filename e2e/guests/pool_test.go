@@ -15,7 +15,7 @@ import (
 func TestGuideOfPools(t *testing.T) {
 	soak.Only(t, soak.Host)
 	soak.Alone(t, "the drivers in an emulated guest miss their time to start on a busy machine")
-	w := newWorkshop(t, "docs/operation/pools.md", "docker.io", "nftables", "iproute2")
+	w := newWorkshop(t, "docs/operation/pools.md", "docker.io", "apparmor", "nftables", "iproute2")
 	harness.FailOn(t, host.BuildPackage(t.Context(), harness.Built.Repository, "1.1.0", w.home+"/instar.deb"))
 	w.startVoter(t)
 	defer func() {
