@@ -9,14 +9,21 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// TestLeaderPowersOff powers off the leader of three machines while clients call another one. The others take over its
-// leadership and its instances first, and no request fails. After its boot it is a member that gets instances again.
-// Then it leaves the cluster.
-func TestLeaderPowersOff(t *testing.T) {
+// The two stories share their machines, which take minutes to boot. The second one removes a member.
+func TestMaintenanceAndPoweroff(t *testing.T) {
 	soak.Only(t, soak.Host)
 	soak.Alone(t, "its machines need all processors")
 	t.Parallel()
 	servers := newCluster(t)
+	maintainMachine(t, servers)
+	servers[0].awaitHarmlessLosses()
+	powerLeaderOff(t, servers)
+}
+
+// powerLeaderOff powers off the leader of three machines while clients call another one. The others take over its
+// leadership and its instances first, and no request fails. After its boot it is a member that gets instances again.
+// Then it leaves the cluster.
+func powerLeaderOff(t *testing.T, servers []*server) {
 	i := slices.IndexFunc(servers, func(s *server) bool { return s.status().Leader == s.Name() })
 	if i < 0 {
 		t.Fatal("the cluster has no leader")

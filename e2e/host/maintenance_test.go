@@ -3,8 +3,6 @@ package host_test
 import (
 	"strings"
 	"testing"
-
-	"github.com/instarhq/instar/e2e/soak"
 )
 
 // updateScript records how it runs. It restarts instard and its own service, as an upgrade of packages may.
@@ -26,13 +24,9 @@ RemainAfterExit=yes
 ExecStart=true
 `
 
-// The maintenance command runs once, in a service of its own that may gain privileges. At a poweroff, tunnels stop
-// after the instances.
-func TestMaintenanceOfAMachine(t *testing.T) {
-	soak.Only(t, soak.Host)
-	soak.Alone(t, "its machines need all processors")
-	t.Parallel()
-	servers := newCluster(t)
+// maintainMachine checks that the maintenance command runs once, in a service of its own that may gain privileges. At a
+// poweroff, tunnels stop after the instances.
+func maintainMachine(t *testing.T, servers []*server) {
 	s := servers[1]
 	failOn(t, s.Write(s.patiently(), "/root/update", updateScript))
 	s.run(`chmod +x /root/update; echo 'maintenance { command = ["/root/update"] }' >>/etc/instar/instard.hcl
