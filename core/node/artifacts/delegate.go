@@ -48,14 +48,15 @@ func delegate[T any](
 	return answer, cmp.Or(missing, unavailable, none)
 }
 
-// nodesWith returns the other nodes that have a target: first the preferred one, then the voters.
+// nodesWith returns the other nodes that have a target: first the preferred one, then the voters. The machines
+// of pools come last, because they end with what they have received.
 func (x *Exchange) nodesWith(compute core.Compute, preferred string) []string {
 	view := x.State.View()
 	isWanted := func(t core.Target) bool {
 		return t.Kind == core.DriverCompute && t.Driver == compute.Driver && t.Name == cmp.Or(compute.Target, t.Name)
 	}
 
-	var first, voters, workers []string
+	var first, voters, workers, machines []string
 	for _, name := range state.NodesWithDriver(view, compute.Driver, core.NodeUnreachable) {
 		switch node, _ := state.Nodes.Get(view, name); {
 		case name == x.Node || !slices.ContainsFunc(node.Targets, isWanted):
@@ -63,11 +64,13 @@ func (x *Exchange) nodesWith(compute core.Compute, preferred string) []string {
 			first = append(first, name)
 		case x.isVoter(name):
 			voters = append(voters, name)
+		case state.IsMachine(view, name):
+			machines = append(machines, name)
 		default:
 			workers = append(workers, name)
 		}
 	}
-	return slices.Concat(first, voters, workers)
+	return slices.Concat(first, voters, workers, machines)
 }
 
 func (x *Exchange) isVoter(node string) bool {
