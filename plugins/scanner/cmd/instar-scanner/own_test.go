@@ -15,7 +15,7 @@ const madeUpAdvisory = `{"id": "GO-2027-0001", "modified": "2027-01-01T00:00:00Z
 	"package": {"ecosystem": "Go", "name": %q},
 	"ranges": [{"type": "SEMVER", "events": [{"introduced": "1.0.0"}, {"fixed": %q}]}]}]}`
 
-// A program that is built as in a release has a finding until its version has the fix. Then nothing about it is unknown.
+// A program that is built as in a release has a finding until its version has the fix, and is then clean.
 func TestProgramsOfInstar(t *testing.T) {
 	const instar, sdk = "github.com/instarhq/instar", "github.com/instarhq/instar/sdk"
 	w := newWorkshop(t)
