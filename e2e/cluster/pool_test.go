@@ -200,19 +200,10 @@ func TestPoolOutlivesAccidents(t *testing.T) {
 	s.Must("wait", "once")
 
 	// Nobody knows whether the machine of a silent host still runs.
-	machine := s.nodesOf("once")[0]
-	view, err := s.api().NodeView(s.Ctx, machine)
-	harness.FailOn(t, err)
-	host := slices.Index(s.Names, view.Node.Labels[core.LabelHost])
+	machine, host := s.placeOf("once")
 	s.At = (host + 1) % 3
 	s.Vanish(host)
-	s.await("a replacement of the machine", func() error {
-		nodes := slices.DeleteFunc(s.nodesOf("workers"), func(n string) bool { return n == s.Names[host] })
-		if len(nodes) < 2 {
-			return fmt.Errorf("machines run on %v", nodes)
-		}
-		return nil
-	})
+	s.awaitMachinesWithout(host)
 	s.Says("instar cluster remove "+machine, "status")
 	s.show("status")
 	running := slices.DeleteFunc(s.instances("once"), func(v core.InstanceView) bool { return v.Instance.Waits })
