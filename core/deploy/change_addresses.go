@@ -78,15 +78,15 @@ func checkSubnet(r state.Reader, d core.DeclaredAddress) error {
 	if len(nodes) > 1 {
 		return nil
 	}
-	err := refuseAddress(d, "%s is in no subnet of a node with a traffic target", ip)
+	err := refuseAddress(d, "%s is in no subnet of a node that can hold it", ip)
 	if len(nodes) == 1 {
-		err = refuseAddress(d, "only %s has a traffic target and the subnet of %s, so no node could take over", nodes[0], ip)
+		err = refuseAddress(d, "only %s can hold %s, so no node could take over", nodes[0], ip)
 	}
 	var known []string
 	for name, node := range state.Nodes.All(r) {
 		known = append(known, name+" ["+strings.Join(node.Subnets, " ")+"]")
 	}
-	return err.WithHint("choose a free IP in a subnet of at least two such nodes: %s", english.Some(known, 5))
+	return err.WithHint("use a subnet of two nodes with a traffic target, outside of pools: %s", english.Some(known, 5))
 }
 
 // askAboutAddress refuses an IP that is in use, or that a node cannot hold. Two nodes must answer.
