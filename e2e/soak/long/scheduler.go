@@ -72,6 +72,7 @@ func (s *scheduler) run(ctx context.Context, jobs []job) (outcome, error) {
 
 	var failure error
 	hasRoom := false // for one more job
+	unseen := ""     // the job that has begun since the last glance
 	for {
 		// A failure needs its verdict, also after the budget.
 		if s.isOver() {
@@ -84,7 +85,7 @@ func (s *scheduler) run(ctx context.Context, jobs []job) (outcome, error) {
 			go func() { ends <- s.try(ctx, next) }()
 
 			// The next glance sees the processors with this job.
-			hasRoom = false
+			hasRoom, unseen = false, next.String()
 			s.load()
 			glances.Reset(glance)
 		}
@@ -95,13 +96,16 @@ func (s *scheduler) run(ctx context.Context, jobs []job) (outcome, error) {
 		select {
 		case end := <-ends:
 			delete(s.running, end.String())
+			if end.String() == unseen {
+				hasRoom = true // it was so short that it leaves the room that it found
+			}
 			if err := s.judge(end); err != nil {
 				failure = err
 				cancel()
 			}
 
 		case <-glances.C:
-			hasRoom = s.load() < fullLoad
+			hasRoom, unseen = s.load() < fullLoad, ""
 			if time.Since(s.said) >= silence {
 				s.say("…    %s", strings.Join(slices.Sorted(maps.Keys(s.running)), ", "))
 			}

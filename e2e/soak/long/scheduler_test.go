@@ -140,3 +140,18 @@ func TestScheduler(t *testing.T) {
 		})
 	}
 }
+
+func TestShortJobsDoNotWaitForGlances(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var script strings.Builder
+		script.WriteString("long:9:p")
+		for i := range 30 {
+			fmt.Fprintf(&script, " short%d:0:p", i)
+		}
+
+		attempts, _ := play(t.Context(), t, &scheduler{}, script.String())
+		if got := strings.Count(attempts, "@0"); got != 31 {
+			t.Errorf("%d of 31 jobs have begun in the first half minute: %s", got, attempts)
+		}
+	})
+}
