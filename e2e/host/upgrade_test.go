@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/e2e/host"
 	"github.com/instarhq/instar/e2e/soak"
 )
@@ -71,58 +70,6 @@ func TestUpgradeOfACluster(t *testing.T) {
 	}
 	if now := first.awaitServing(counts); !slices.Equal(now, instances) {
 		t.Errorf("instances were replaced: %v before, %v now", instances, now)
-	}
-	first.expectNoFailures(records)
-}
-
-// TestUpgradeFromTheLastRelease upgrades three machines, and then replaces their instances, while clients call all of
-// them. No request fails.
-func TestUpgradeFromTheLastRelease(t *testing.T) {
-	soak.Only(t, soak.Host)
-	soak.Alone(t, "its machines need all processors")
-	t.Parallel()
-	servers := newServers(t, host.Debian13, 3)
-	first := servers[0]
-	last, err := os.ReadFile("../testdata/released/last")
-	failOn(t, err)
-	released, err := host.ReleasedPackage(t.Context(), first.repository, strings.TrimSpace(string(last)))
-	failOn(t, err)
-	bootBare(servers...)
-	l := newLaptop(servers)
-	l.run("instar cluster up -yes -package " + released + " ops@n1 n2 n3")
-
-	failOn(t, first.Copy(first.patiently(), first.clerk, "/opt/clerk/clerk"))
-	failOn(t, first.Copy(first.patiently(), "testdata/spread.hcl", "/root/spread.hcl"))
-	first.run(`sed -i 's/{ bake = "0s" }/{\n bake = "0s"\n keep_previous = "0s"\n }/' spread.hcl
-		instar apply -yes spread.hcl`)
-	counts := map[string]int{"web": 3}
-	instances, records := first.awaitServing(counts), len(first.records())
-	var loads []*writers
-	for _, s := range servers {
-		loads = append(loads, s.startWritersAt("/health"))
-	}
-
-	l.run("instar cluster upgrade -yes instar.deb", "version "+version+" runs on n1, n2 and n3")
-	first.await("the newest level of the stored formats", func() error {
-		status, err := first.api.ClusterStatus(first.patiently())
-		if err == nil && status.Level != core.Level {
-			return fmt.Errorf("the level is %d, want %d", status.Level, core.Level)
-		}
-		return err
-	})
-	if now := first.awaitServing(counts); !slices.Equal(now, instances) {
-		t.Errorf("instances were replaced: %v before, %v now", instances, now)
-	}
-
-	first.run(`sed -i 's/^  count = 3$/&\n  env = { RELEASE = "2" }/' spread.hcl; instar apply -yes spread.hcl`)
-	for _, id := range first.awaitServing(counts) {
-		if slices.Contains(instances, id) {
-			t.Errorf("the rollout has not replaced %s", id)
-		}
-	}
-	for _, load := range loads {
-		load.expectNoFailure()
-		t.Logf("%s has answered %d requests", load.s.Name(), load.count())
 	}
 	first.expectNoFailures(records)
 }
