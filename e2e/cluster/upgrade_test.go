@@ -1,9 +1,7 @@
 package cluster
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -183,40 +181,12 @@ func (s *site) await(what string, lacking func() string) {
 	})
 }
 
-// oldDriver returns the name of a driver process on machine i whose binary has been replaced.
-func (s *site) oldDriver(i int) string {
-	records, err := filepath.Glob(filepath.Join(s.dir, fmt.Sprint("n", i), "drivers", "targets", "*", "process.json"))
-	if err != nil || len(records) < 2 {
-		return fmt.Sprintf("%d drivers run, want those of both targets at least (%v)", len(records), err)
-	}
-	for _, record := range records {
-		var process struct {
-			Current struct {
-				PID int `json:"pid"`
-			} `json:"current"`
-		}
-		data, err := os.ReadFile(record)
-		if err == nil {
-			err = json.Unmarshal(data, &process)
-		}
-		if err != nil {
-			return err.Error()
-		}
-		target := filepath.Base(filepath.Dir(record))
-		runs, err := os.ReadFile(fmt.Sprintf("/proc/%d/exe", process.Current.PID))
-		if err != nil {
-			return fmt.Sprintf("the process of %s has ended", target)
-		}
-		names := strings.SplitN(target, "_", 3) // kind, driver and target
-		installed, err := os.ReadFile(filepath.Join(s.bin(i), "instar-"+names[0]+"-"+names[1]))
-		if err != nil {
-			return err.Error()
-		}
-		if !bytes.Equal(runs, installed) { // a driver that has not changed since the release is not replaced
-			return fmt.Sprintf("%s still runs its old binary, as process %d", target, process.Current.PID)
-		}
-	}
-	return ""
+// awaitNewDrivers waits until the drivers of machine i run its present binaries.
+func (s *site) awaitNewDrivers(i int) {
+	s.Helper()
+	waittest.For(s, fmt.Sprintf("all drivers of n%d are replaced", i), func() error {
+		return s.Nodes[i-1].CheckDriversRun(s.bin(i))
+	})
 }
 
 // unreached sends requests to the proxy of machine i until every instance has answered, and returns how many have
@@ -261,7 +231,7 @@ func TestUpgradeFromTheLastRelease(t *testing.T) {
 		s.Nodes[i-1].Use(harness.Built.Bin) // for the client and the teardown
 		harness.FailOn(t, s.Nodes[i-1].Restart(s.ctx))
 		harness.FailOn(t, s.AwaitVoters(s.ctx, 3))
-		s.await(fmt.Sprintf("all drivers of n%d are replaced", i), func() string { return s.oldDriver(i) })
+		s.awaitNewDrivers(i)
 	}
 	if now := s.births.Alive(); !harness.SameKeys(now, before) {
 		t.Errorf("instances %v ran before the upgrade, %v run after it", before, now)
