@@ -17,9 +17,14 @@ import (
 	"github.com/instarhq/instar/e2e/soak/catalog"
 )
 
+// rigs are the folders of e2e that few tests use: those in the folder, and those whose source has its name. Nothing
+// else imports them or runs them.
+var rigs = []string{"bench", "chaos", "host", "simulate"}
+
 // inputs has the digests of the files of a checkout, by what they are to a test.
 type inputs struct {
-	programs string            // all that is neither a page nor a test: sources, scripts, examples and test data
+	programs string            // all other files: sources, scripts, examples and test data
+	rigs     map[string]string // by path
 	pages    map[string]string // by path
 	tests    map[string]string // by path
 	helpers  string            // the source of e2e/lib, which reads some pages for the tests
@@ -60,7 +65,7 @@ func (in inputs) keyOfTest(folder, source string) string {
 	// The scripts of packaging put all pages into the site and the packages.
 	readsAll := folder == "packaging" || strings.Contains(source, "packaging/site")
 	pages := digestOf(in.pages, func(page string) bool { return readsAll || mayName(naming, page) })
-	return digest(in.programs, source, pages)
+	return digest(in.programs, in.digestOfRigs(folder+" "+source), source, pages)
 }
 
 // keyOfFolder is for a job that runs all tests below a folder. Those of the modules read the pages of their drivers.
@@ -69,7 +74,23 @@ func (in inputs) keyOfFolder(folder string) string {
 	pages := digestOf(in.pages, func(page string) bool {
 		return strings.HasPrefix(folder, "plugins/") && strings.HasPrefix(page, "docs/drivers/")
 	})
-	return digest(in.programs, tests, pages)
+	return digest(in.programs, in.digestOfRigs(folder), tests, pages)
+}
+
+// digestOfRigs covers the rigs whose name is in a text. A word that only contains it, such as "hostname", costs a
+// repetition, but hides no change.
+func (in inputs) digestOfRigs(text string) string {
+	return digestOf(in.rigs, func(file string) bool { return strings.Contains(text, rigOf(file)) })
+}
+
+// rigOf returns the name of the rig that a file belongs to, or "".
+func rigOf(file string) string {
+	for _, rig := range rigs {
+		if strings.HasPrefix(file, "e2e/"+rig+"/") {
+			return rig
+		}
+	}
+	return ""
 }
 
 // mayName reports whether a source has a string that ends with the name of a page.
@@ -81,7 +102,7 @@ func readInputs(repo repository) (inputs, error) {
 		return inputs{}, err
 	}
 
-	in := inputs{pages: map[string]string{}, tests: map[string]string{}}
+	in := inputs{rigs: map[string]string{}, pages: map[string]string{}, tests: map[string]string{}}
 	programs := map[string]string{}
 	for _, file := range files {
 		content, err := readInput(filepath.Join(string(repo), file))
@@ -98,6 +119,8 @@ func readInputs(repo repository) (inputs, error) {
 			in.tests[file] = digest(content)
 		case isPage(file):
 			in.pages[file] = digest(content)
+		case rigOf(file) != "":
+			in.rigs[file] = digest(content)
 		default:
 			programs[file] = digest(content)
 		}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"os"
 	"slices"
 	"strings"
@@ -13,7 +14,7 @@ func TestMain(m *M) { prepare() }
 func prepare()      {}
 
 // TestGuide follows a page.
-func TestGuide(t *T) { read("start/guide.md") }
+func TestGuide(t *T) { read("start/guide.md"); simulate.Replay() }
 func TestOther(t *T) { serve(&shop{}) }
 
 type shop struct{}
@@ -22,7 +23,7 @@ func (*shop) ServeHTTP() { answer(200) }
 `
 
 func TestAnEditOwesWhatDependsOnIt(t *testing.T) {
-	const all = "TestGuide TestOther plugins/ec2"
+	const all = "TestGuide TestOther plugins/ec2 benchmarks TestLife"
 	files := map[string]string{
 		"CHANGELOG.md": "old", "docs/start/guide.md": "old", "docs/operation/cluster.md": "old",
 		"docs/drivers/ec2.md": "old", "core/DESIGN.md": "old", "cmd/templates/README.md": "old",
@@ -30,6 +31,10 @@ func TestAnEditOwesWhatDependsOnIt(t *testing.T) {
 		"core/core_test.go": "package old", "plugins/ec2/ec2_test.go": "package old",
 		"e2e/lib/harness/machines.go": `package harness; const page = "docs/operation/cluster.md"`,
 		"e2e/a/a_test.go":             twoTests,
+		"e2e/simulate/judge.go":       "package old",
+		"e2e/bench/store/main.go":     "package old",
+		"e2e/host/image":              "old",
+		"e2e/host/life_test.go":       "package life\nfunc TestLife(t *T) {}",
 	}
 
 	t.Chdir(t.TempDir())
@@ -40,8 +45,11 @@ func TestAnEditOwesWhatDependsOnIt(t *testing.T) {
 		write(t, name, text)
 	}
 
-	jobs := []job{{folder: "e2e/a"}, {folder: "e2e/a"}, steps[0]}
+	jobs := []job{
+		{folder: "e2e/a"}, {folder: "e2e/a"}, {folder: "plugins/ec2"}, {folder: "benchmarks"}, {folder: "e2e/host"},
+	}
 	jobs[0].test.Name, jobs[1].test.Name = "TestGuide", "TestOther"
+	jobs[4].test.Name = "TestLife"
 	before, err := repo.keysOf(jobs)
 	failOn(t, err)
 
@@ -49,13 +57,16 @@ func TestAnEditOwesWhatDependsOnIt(t *testing.T) {
 		{"CHANGELOG.md", "old", "new", ""},
 		{"core/DESIGN.md", "old", "new", ""},
 		{"docs/start/guide.md", "old", "new", "TestGuide"},
-		{"docs/operation/cluster.md", "old", "new", "TestGuide TestOther"},
+		{"docs/operation/cluster.md", "old", "new", "TestGuide TestOther TestLife"},
 		{"docs/drivers/ec2.md", "old", "new", "plugins/ec2"},
 		{"core/core.go", "// old", "// new\n// and longer", ""},
 		{"core/core.go", "embed a", "embed b", all},
 		{"core/core.go", "= 1", "= 2", all},
 		{"cmd/templates/README.md", "old", "new", all},
 		{"e2e/testdata/shop.hcl", "old", "new", all},
+		{"e2e/simulate/judge.go", "old", "new", "TestGuide"},
+		{"e2e/bench/store/main.go", "old", "new", "benchmarks"},
+		{"e2e/host/image", "old", "new", "TestLife"},
 		{"core/core_test.go", "old", "new", ""},
 		{"plugins/ec2/ec2_test.go", "old", "new", "plugins/ec2"},
 		{"e2e/a/a_test.go", "follows a page", "reads", ""},
@@ -72,7 +83,7 @@ func TestAnEditOwesWhatDependsOnIt(t *testing.T) {
 		var owed []string
 		for _, j := range jobs {
 			if after[j.String()] != before[j.String()] {
-				owed = append(owed, strings.TrimPrefix(j.String(), "e2e/a "))
+				owed = append(owed, cmp.Or(j.test.Name, j.folder))
 			}
 		}
 		if !slices.Equal(owed, strings.Fields(edit.owed)) {
