@@ -3,8 +3,8 @@ package compose
 import (
 	"bufio"
 	"context"
-	"crypto/rand"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"os"
 	"os/exec"
@@ -115,8 +115,9 @@ func (l *laptop) run(code int, line string, texts ...string) string {
 
 func (s *site) writeBuiltProject() {
 	s.shell("mkdir -p web/cgi-bin api")
+	// The content decides where the pieces of an upload end, and so what a change costs. Hence it is always the same.
 	large := make([]byte, 40<<20)
-	_, _ = rand.Read(large) // it never fails
+	_, _ = rand.NewChaCha8([32]byte{}).Read(large) // it never fails
 	s.write("web/a-large-file", string(large[:20<<20]))
 	s.write("web/more", string(large[20<<20:]))
 
