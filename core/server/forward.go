@@ -187,13 +187,15 @@ func (f *Forwarding) sendToLeader(r *http.Request, next http.Handler) (*buffered
 	if leader == f.Node {
 		out = newBufferedAnswer()
 		next.ServeHTTP(out, r)
+		// A check that was interrupted may have blamed the request. Nobody would repeat it after such an answer.
+		if out.blamesRequest() && errors.Is(context.Cause(ctx), errDeposed) {
+			return nil, errUnanswered(leader)
+		}
 	} else {
 		resp, err := f.Send(leader, r)
 		if err != nil {
 			if errors.Is(context.Cause(ctx), errDeposed) {
-				return nil, core.Errorf(core.CodeTimeout,
-					"node %q was the leader when it got the request, and has not answered", leader).
-					WithHint("it is not known whether it was executed: %s", hintRepeat)
+				return nil, errUnanswered(leader)
 			}
 			if r.Context().Err() != nil {
 				return nil, core.Errorf(core.CodeTimeout, "the request ended before the leader %q answered: %w",
@@ -274,6 +276,12 @@ func (f *Forwarding) explainNoLeader(ctx context.Context) error {
 // errDeposed is a cancellation, so a handler that returns it as the cause of its context reports an unknown outcome.
 var errDeposed = fmt.Errorf("the node is no longer the leader: %w", context.Canceled)
 
+// errUnanswered is the outcome of a request that has ended with errDeposed.
+func errUnanswered(leader string) error {
+	return core.Errorf(core.CodeTimeout, "node %q was the leader when it got the request, and has not answered", leader).
+		WithHint("it is not known whether it was executed: %s", hintRepeat)
+}
+
 // whileLeading returns a context that ends soon after a node has lost the leadership. Such a node cannot commit the
 // request, and may never answer.
 func (f *Forwarding) whileLeading(ctx context.Context, leader string) (context.Context, context.CancelFunc) {
@@ -349,4 +357,8 @@ func (a *bufferedAnswer) isNotLeader() bool {
 	}
 	var p Problem
 	return json.Unmarshal(a.body, &p) == nil && p.Code == core.CodeNotLeader
+}
+
+func (a *bufferedAnswer) blamesRequest() bool {
+	return a.status >= http.StatusBadRequest && a.status < http.StatusInternalServerError
 }

@@ -85,6 +85,30 @@ func TestWritesToADeposedLeader(t *testing.T) {
 	}
 }
 
+// A handler that is interrupted by an election may take that for a fault of the request. The next leader decides.
+func TestRefusalOfADeposedLeaderIsNoAnswer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		elected := time.Now().Add(time.Second)
+		f := &server.Forwarding{
+			Node: "n1", Heard: time.Now,
+			Leader: func() string {
+				if time.Now().Before(elected) {
+					return "n1"
+				}
+				return "n2"
+			},
+			Send: func(string, *http.Request) (*http.Response, error) { return httptest.NewRecorder().Result(), nil },
+		}
+		w, _ := asked(t, f, func(w http.ResponseWriter, r *http.Request) {
+			<-r.Context().Done()
+			http.Error(w, "names do not work: context canceled", http.StatusBadRequest)
+		})
+		if w.Code != http.StatusOK {
+			t.Errorf("%d: %s", w.Code, w.Body)
+		}
+	})
+}
+
 // TestWritesToALeaderThatStarts sends a write to a leader that was restarted, and does not have its API yet.
 func TestWritesToALeaderThatStarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

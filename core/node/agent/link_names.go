@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/node/links"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 )
@@ -50,7 +51,7 @@ func (a *Agent) awaitName(ctx context.Context, target string, call core.Call) (s
 	}
 	address, err := a.cfg.Links.NameAddress(ctx, target, call.Link())
 	switch {
-	case errors.Is(err, context.DeadlineExceeded):
+	case errors.Is(err, links.ErrNoAnswer):
 		return "", sdk.Unavailable(0, "%w", err)
 	case err != nil:
 		return "", sdk.Unsupported("names do not work on node %s: %w; %s", a.cfg.Node, err, sdk.InsteadOfNames)

@@ -137,7 +137,7 @@ func (x *Exchange) checkNames(ctx context.Context, spec *core.Spec) error {
 		return nil
 	}
 	err := links.CheckNames(ctx)
-	if err == nil || errors.Is(err, context.DeadlineExceeded) {
+	if err == nil || errors.Is(err, links.ErrNoAnswer) {
 		return err
 	}
 	return core.Errorf(core.CodeInvalid, "names do not work on node %s: %w; %s", x.Node, err, sdk.InsteadOfNames)

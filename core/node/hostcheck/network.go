@@ -203,6 +203,8 @@ func (c *checker) checkNames(ctx context.Context) {
 		c.add(OK, "", "services can call each other by name")
 	case errors.Is(err, links.ErrNotRoot):
 		c.unchecked("whether services can call each other by name", os.ErrPermission)
+	case errors.Is(err, links.ErrNoAnswer):
+		c.unchecked("whether services can call each other by name", err)
 	case errors.Is(err, links.ErrNoNFT):
 		c.add(Warning, c.install("nftables", "nftables"), "services with names cannot run here: %v", err)
 	default:

@@ -150,6 +150,9 @@ func isIPv4(host string) bool {
 	return err == nil && address.Is4()
 }
 
+// ErrNoAnswer means that nft was interrupted or took too long. That does not show whether names work.
+var ErrNoAnswer = errors.New("nft has not answered")
+
 // nft runs commands of nftables, and returns their output.
 func nft(ctx context.Context, commands string, flags ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, nftTimeout)
@@ -160,7 +163,7 @@ func nft(ctx context.Context, commands string, flags ...string) (string, error) 
 	var exit *exec.ExitError
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return "", fmt.Errorf("nft: %w", ctx.Err())
+		return "", fmt.Errorf("%w: %w", ErrNoAnswer, ctx.Err())
 	case errors.As(err, &exit):
 		first, _, _ := strings.Cut(string(exit.Stderr), "\n")
 		return "", fmt.Errorf("nft: %w: %s", err, first)
