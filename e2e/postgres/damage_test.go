@@ -255,7 +255,8 @@ func (l *ledger) refusals() {
 
 // badPages damages a table on the disk of a standby, and makes a base backup there.
 func (l *ledger) badPages() {
-	l.query("create table spoilt as select generate_series(1, 1000)")
+	// Autovacuum would touch the pages, and the standby would then write a sound one over the damage.
+	l.query("create table spoilt with (autovacuum_enabled = false) as select generate_series(1, 1000)")
 	file := "data/pg/" + l.query("select pg_relation_filepath('spoilt')")
 	l.asSuperuser("checkpoint")
 	l.run(l.members.Other, `until tr -d '\0' <`+file+` | grep -qa .; do psql -h pg-$HOST -c checkpoint; sleep 1; done
