@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 120
     # The tests need Debian, and root with network namespaces, mounts and a Docker of their own.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init --cgroupns private --volume /tmp --volume /var/tmp
       volumes: &unused-sdks
         - /usr/local/lib/android:/unused/android
@@ -55,7 +55,7 @@ jobs:
       - &node
         uses: actions/setup-node@v6
         with:
-          node-version: 22
+          node-version: 26
       - &micromamba
         uses: mamba-org/setup-micromamba@v3
         with:
@@ -76,7 +76,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
     steps:
       - *checkout
       - *prepare
@@ -88,7 +88,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       volumes: *unused-sdks
     environment: release
     concurrency: publish

@@ -12,8 +12,7 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/server/route"
@@ -128,7 +127,7 @@ func (f *Forwarding) write(w http.ResponseWriter, r *http.Request, next http.Han
 	}
 	r = r.Clone(r.Context())
 	if r.Header.Get("Request-Id") == "" {
-		r.Header.Set("Request-Id", uuid.NewString())
+		r.Header.Set("Request-Id", uuid.New().String())
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), f.leaderTimeout())
 	defer cancel()

@@ -9,9 +9,9 @@ import (
 	"net/http"
 	"sync"
 	"time"
+	"uuid"
 
 	"github.com/anishathalye/porcupine"
-	"github.com/google/uuid"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
@@ -141,7 +141,7 @@ func (h *history) do(
 ) (output, core.Receipt) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), opLimit)
 	defer cancel()
-	id := uuid.NewString()
+	id := uuid.New().String()
 	for ctx.Err() == nil {
 		out, receipt := once(ctx, api, reader, in, id)
 		if !out.unknown || in.verb == read {

@@ -1,5 +1,5 @@
 module github.com/instarhq/instar/examples/patching
 
-go 1.26.0
+go 1.27.0
 
 require golang.org/x/text v0.42.0

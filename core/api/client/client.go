@@ -11,8 +11,7 @@ import (
 	"net/url"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/sdk/kit/retry"
@@ -95,7 +94,7 @@ func (c *Client) do(ctx context.Context, req call, out any) error {
 func (c *Client) send(ctx context.Context, req call) (*http.Response, error) {
 	if req.write != nil && req.write.RequestID == "" {
 		w := *req.write
-		w.RequestID = uuid.NewString()
+		w.RequestID = uuid.New().String()
 		req.write = &w
 	}
 	payload, err := encode(req.body)

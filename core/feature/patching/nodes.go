@@ -6,8 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/patch"
@@ -30,7 +29,7 @@ func (f *Feature) startNodes(
 		return p, core.Errorf(core.CodeInvalid, "a patch can have services or nodes, not both").WithHint("begin two patches")
 	}
 	p = core.Patch{
-		Format: core.Format, ID: uuid.NewString()[:8], Vulnerability: request.Vulnerability, State: core.PatchPlanned,
+		Format: core.Format, ID: uuid.New().String()[:8], Vulnerability: request.Vulnerability, State: core.PatchPlanned,
 		By: meta.Principal, Reason: meta.Reason,
 		Started: f.Now().UTC().Round(0), AtOnce: 1, AnyTime: request.AnyTime, Interrupt: request.Interrupt,
 		Steps: []core.PatchStep{},

@@ -7,11 +7,10 @@ import (
 	"slices"
 	"sync"
 	"time"
+	"uuid"
 
 	"github.com/instarhq/instar/core/deploy/admission"
 	"github.com/instarhq/instar/core/deploy/rebalance"
-
-	"github.com/google/uuid"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/patch"
@@ -53,7 +52,7 @@ func (f *Feature) startServices(ctx context.Context, meta core.Meta, request cor
 		return core.Patch{}, err
 	}
 	p := core.Patch{
-		Format: core.Format, ID: uuid.NewString()[:8], Vulnerability: request.Vulnerability, State: core.PatchPlanned,
+		Format: core.Format, ID: uuid.New().String()[:8], Vulnerability: request.Vulnerability, State: core.PatchPlanned,
 		By: meta.Principal, Reason: meta.Reason,
 		Started: f.Now().UTC().Round(0), AtOnce: cmp.Or(request.AtOnce, patchesAtOnce), AnyTime: request.AnyTime,
 		Auto: meta.Principal == patch.Principal, Steps: make([]core.PatchStep, len(revisions)),

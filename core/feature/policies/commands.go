@@ -4,8 +4,7 @@ import (
 	"context"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy"
@@ -130,7 +129,7 @@ func (f *Feature) Except(
 		}
 		now := f.Now().UTC().Round(0)
 		out.Exception = core.PolicyException{
-			Format: core.Format, ID: uuid.NewString()[:8], Policy: name, Service: service, Since: now,
+			Format: core.Format, ID: uuid.New().String()[:8], Policy: name, Service: service, Since: now,
 			Until: now.Add(lasts), By: meta.Principal, Reason: meta.Reason,
 		}
 		if state.Exceptions.Seq(tx, out.Exception.ID) != 0 {

@@ -12,8 +12,7 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/mesh"
@@ -60,7 +59,7 @@ func (r *Recorder) Record(ctx context.Context, meta core.Meta, d core.Download) 
 
 	// The id is never the client's, which could repeat one to hide a download.
 	d.Node = r.Node
-	sent := report{uuid.NewString(), meta.Principal, core.Verb(meta.Verb), meta.Reason, d}
+	sent := report{uuid.New().String(), meta.Principal, core.Verb(meta.Verb), meta.Reason, d}
 
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
