@@ -121,6 +121,32 @@ func TestS3InParts(t *testing.T) {
 	}
 }
 
+// Nothing else would show that the server stores a file without the key that the address names.
+func TestS3EncryptsAsTheAddressSays(t *testing.T) {
+	f, server := newFixture(t), newS3(t)
+	asked := make(chan string, 100)
+	server.meddleWith(func(_ http.ResponseWriter, r *http.Request) bool {
+		isWhole := r.Method == http.MethodPut && !r.URL.Query().Has("partNumber")
+		if isWhole || r.URL.Query().Has("uploads") {
+			const header = "X-Amz-Server-Side-Encryption"
+			asked <- r.Method + " " + r.Header.Get(header) + " " + r.Header.Get(header+"-Aws-Kms-Key-Id")
+		}
+		return false
+	})
+
+	address := server.address(bucketName) + "&ssetype=AWS:KMS&kmskeyid=ours"
+	for _, want := range []string{"PUT aws:kms ours", "POST aws:kms ours"} {
+		if _, _, err := f.repository.Save(t.Context(), address, core.SnapshotParts{}); err != nil {
+			t.Fatal(err)
+		}
+		if got := <-asked; got != want {
+			t.Errorf("the upload began with %q, want %q", got, want)
+		}
+		manyParts(f)
+		f.now = f.now.Add(time.Hour)
+	}
+}
+
 // A private server has a private certificate authority.
 func TestS3OverTLS(t *testing.T) {
 	f, server := newFixture(t), newS3(t)

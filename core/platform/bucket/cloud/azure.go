@@ -3,7 +3,6 @@ package cloud
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/http"
 	"net/url"
 	"os"
@@ -16,8 +15,8 @@ import (
 	"gocloud.dev/blob/azureblob"
 )
 
-// openAzure opens a container of Azure's blob storage. It sends no request yet. azureblob reads the address and the
-// environment, but accepts no transport. So its client is replaced by one with a timeout for silent servers.
+// openAzure opens a container of Azure's blob storage. It sends no request yet. The client is not that of
+// azureblob, because it needs a timeout for silent servers.
 func openAzure(ctx context.Context, address *url.URL, patience time.Duration) (*blob.Bucket, error) {
 	query := address.Query()
 	prefix := query.Get("prefix")
@@ -25,22 +24,18 @@ func openAzure(ctx context.Context, address *url.URL, patience time.Duration) (*
 	plain := *address
 	plain.RawQuery = query.Encode()
 
-	bucket, err := blob.OpenBucket(ctx, plain.String())
+	location, err := containerURL(&plain)
 	if err != nil {
 		return nil, err
-	}
-	var client *container.Client
-	if !bucket.As(&client) {
-		return nil, errors.New("the client of Azure cannot be created")
 	}
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	impatient(transport, patience)
 	options := azcore.ClientOptions{Transport: &http.Client{Transport: bodyGuard{transport}}}
-	client, err = azureClient(client.URL(), plain.Host, options)
+	client, err := azureClient(location, plain.Host, options)
 	if err != nil {
 		return nil, err
 	}
-	bucket, err = azureblob.OpenBucket(ctx, client, nil)
+	bucket, err := azureblob.OpenBucket(ctx, client, nil)
 	if err != nil {
 		return nil, err
 	}

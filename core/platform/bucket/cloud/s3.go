@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -12,6 +13,7 @@ import (
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"gocloud.dev/blob"
 	"gocloud.dev/blob/s3blob"
 )
@@ -44,12 +46,16 @@ func openS3(ctx context.Context, address *url.URL, patience time.Duration) (*blo
 	}
 	options.HTTPClient = buildable.WithTransportOptions(func(t *http.Transport) { impatient(t, patience) })
 	options.RetryMaxAttempts = environment.RetryMaxAttempts // the opener's own retryer ignores this setting
+	writing := &s3blob.Options{
+		EncryptionType: encryptionOf(query), KMSEncryptionID: query.Get("kmskeyid"),
+		RequestChecksumCalculation: options.RequestChecksumCalculation,
+	}
 	if query.Get("endpoint") != "" || options.BaseEndpoint != nil {
 		chosen := query.Has("request_checksum_calculation") ||
 			environment.RequestChecksumCalculation != aws.RequestChecksumCalculationUnset
-		compatible(&options, &opener.Options, chosen)
+		compatible(&options, writing, chosen)
 	}
-	bucket, err = s3blob.OpenBucket(ctx, s3.New(options), plain.Host, &opener.Options)
+	bucket, err = s3blob.OpenBucket(ctx, s3.New(options), plain.Host, writing)
 	if err != nil {
 		return nil, err
 	}
@@ -57,6 +63,17 @@ func openS3(ctx context.Context, address *url.URL, patience time.Duration) (*blo
 		bucket = blob.PrefixedBucket(bucket, prefix)
 	}
 	return bucket, nil
+}
+
+// encryptionOf returns how an address asks the server to encrypt. The opener has refused unknown kinds, but does not
+// tell what it has read.
+func encryptionOf(query url.Values) types.ServerSideEncryption {
+	for _, kind := range types.ServerSideEncryptionAes256.Values() {
+		if strings.EqualFold(string(kind), query.Get("ssetype")) {
+			return kind
+		}
+	}
+	return ""
 }
 
 // compatible disables features that only Amazon's own servers reliably support: checksums after the body, which many
