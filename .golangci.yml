@@ -167,6 +167,13 @@ linters:
       # So is the harness of e2e.
       - path: (^|/)e2e/lib/harness/
         linters: [funlen, noctx, bodyclose]
+      # age prefers post-quantum keys. Released versions, and the age of Debian 12, can only use X25519.
+      - text: 'SA1019: filippo\.io/age\.\w+X25519'
+        linters: [staticcheck]
+      # The stand-in for CloudWatch needs plain values of CBOR. The successor of this package needs a schema of the API.
+      - path: (^|/)ec2test/metrics\.go$
+        text: 'SA1019: github\.com/aws/smithy-go/encoding/cbor'
+        linters: [staticcheck]
 
 issues:
   # All of them, at once.

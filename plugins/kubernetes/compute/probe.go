@@ -40,7 +40,7 @@ func (p *plan) addCheck() error {
 		FailureThreshold: int32(check.Failures),
 	}
 	p.container.ReadinessProbe, p.pod.Annotations[annotationHealth] = probe, byKubelet
-	port := intstr.FromInt(p.ports[check.Port])
+	port := intstr.FromInt32(int32(p.ports[check.Port]))
 	if check.Type == "tcp" {
 		probe.TCPSocket = &corev1.TCPSocketAction{Port: port}
 		return nil

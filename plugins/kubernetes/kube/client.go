@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"github.com/zclconf/go-cty/cty"
+	validate "k8s.io/apimachinery/pkg/api/validate/content"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -154,7 +155,7 @@ func Hash(parts ...string) string {
 
 // LabelValue returns the text if it is a valid value of a label, and otherwise its digest.
 func LabelValue(text string) string {
-	if len(validation.IsValidLabelValue(text)) > 0 {
+	if len(validate.IsLabelValue(text)) > 0 {
 		return Hash(text)
 	}
 	return text

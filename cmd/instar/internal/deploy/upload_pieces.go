@@ -103,8 +103,8 @@ func (s *sender) flush(ctx context.Context) error {
 
 // cutStream cuts where the content says so, so that an insertion changes only one piece.
 func cutStream(content io.Reader, use func(piece []byte) error) error {
-	pieces := chunker.NewWithBoundaries(content, polynomial, smallestPiece, largestPiece)
-	pieces.SetAverageBits(averageBits)
+	pieces := chunker.New(content, polynomial,
+		chunker.WithBoundaries(smallestPiece, largestPiece), chunker.WithAverageBits(averageBits))
 	for {
 		piece, err := pieces.Next(nil)
 		if errors.Is(err, io.EOF) {
