@@ -304,6 +304,8 @@ func TestCommitThatMultipliesItselfIsRefused(t *testing.T) {
 			return fmt.Sprintf("  s%d: {image: a, volumes_from: [s%d, s%d]}", i+2, i+1, i)
 		}),
 		"many services": "services:\n" + lines(1000, func(i int) string { return fmt.Sprintf("  s%d: {image: a}", i) }),
+		"many jobs": webService + "jobs:\n  base: {image: a, command: " + large + "}\n" +
+			lines(1000, func(i int) string { return fmt.Sprintf("  j%d: {extends: base}", i) }),
 		"many files": webService + "    volumes:\n" +
 			lines(3000, func(i int) string { return fmt.Sprintf("      - ./f%d.conf:/f%[1]d.conf", i) }),
 	} {

@@ -206,8 +206,8 @@ func (p *positions) walkInherited(file string, at key, n *yaml.Node, hops int) (
 		}
 		var documents []*yaml.Node
 		documents, err = p.parse(other)
-		for _, root := range documents {
-			base := child(child(root, "services"), cmp.Or(extends.Value, child(extends, "service").Value))
+		for _, root := range documents { // a service extends a service, and a job a job
+			base := child(child(root, at[0]), cmp.Or(extends.Value, child(extends, "service").Value))
 			err = cmp.Or(err, p.walk(other, at, base, hops))
 		}
 	}
