@@ -78,7 +78,7 @@ export async function readJSON(path) {
   try {
     return JSON.parse(data.toString('utf8'));
   } catch (error) {
-    throw new Error(`${path} is damaged: ${error.message}`);
+    throw new Error(`${path} is damaged: ${error.message}`, { cause: error });
   }
 }
 

@@ -41,8 +41,8 @@ export function queryString(values = {}) {
 
 /**
  * @typedef {object} Options
- * @property {object} [query]
- * @property {object} [body] Sent as JSON.
+ * @property {Data} [query]
+ * @property {Data} [body] Sent as JSON.
  * @property {string} [reason] For the audit log.
  * @property {string} [requestID] Makes a repeated write happen once.
  * @property {AbortSignal} [signal]
@@ -129,8 +129,8 @@ export const attempt = (promise) => promise.catch((error) => ({ error }));
 /**
  * Returns a function that repeats a costly read only for another argument, or after maxAge milliseconds.
  * @template Argument
- * @param {(argument: Argument) => Promise<object>} read
- * @returns {(argument: Argument, maxAge: number) => Promise<object>}
+ * @param {(argument: Argument) => Promise<Data>} read
+ * @returns {(argument: Argument, maxAge: number) => Promise<Data>}
  */
 export function cached(read) {
   let last = { key: '', at: 0, answer: {} };

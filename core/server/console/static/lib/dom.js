@@ -24,7 +24,7 @@ class Description {
  * The props are optional. They are attributes, except: `key` identifies an element among its siblings, `style` is an object,
  * `on…` are event handlers, `value` and `checked` are set when they change, and `rendered` gets the element after each update.
  * @param {string} selector A tag with classes.
- * @param {...(object | Content)} children
+ * @param {...(Data | Content)} children
  */
 export function h(selector, ...children) {
   const props = children[0]?.constructor === Object ? { ...children.shift() } : {};
@@ -33,7 +33,7 @@ export function h(selector, ...children) {
   return new Description(tag, props, children);
 }
 
-/** @type {WeakMap<Node, {key: string, props: object}>} How each node was last described. */
+/** @type {WeakMap<Node, {key: string, props: Data}>} How each node was last described. */
 const described = new WeakMap();
 
 /** Collects content by key. The default key is the position, in which absent content counts, so siblings keep their nodes. */

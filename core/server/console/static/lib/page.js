@@ -8,8 +8,8 @@ import { SECOND, visible } from './time.js';
 /**
  * @typedef {object} View
  * @property {string} title
- * @property {() => Promise<object>} [load] Reads the data for render.
- * @property {(data: object) => import('./dom.js').Content} render
+ * @property {() => Promise<Data>} [load] Reads the data for render.
+ * @property {(data: Data) => import('./dom.js').Content} render
  * @property {string[]} [kinds] The kinds of objects whose changes need a new load. Default: all.
  * @property {boolean} [polls] The data also changes without an event, as measurements do.
  */
@@ -19,7 +19,7 @@ const POLL_INTERVAL = 5 * SECOND;
 const MIN_PAUSE = SECOND / 4;
 
 export class Page {
-  /** @type {object | undefined} The latest data. It stays when a later load fails. */
+  /** @type {Data | undefined} The latest data. It stays when a later load fails. */
   data;
   /** @type {Error | undefined} Why the latest load failed. */
   error;

@@ -7,11 +7,11 @@ import { finishSSO, isReturnFromSSO } from './sso.js';
 const TOKEN_KEY = `instar.token ${HOME.pathname}`;
 
 export const session = {
-  /** @type {object | undefined} The answer of /v1/whoami. */
+  /** @type {Data | undefined} The answer of /v1/whoami. */
   user: undefined,
   /** @type {Error | undefined} Why the user must sign in again. */
   error: undefined,
-  /** @type {object | undefined} The answer of /v1/sso, or its error. */
+  /** @type {Data | undefined} The answer of /v1/sso, or its error. */
   sso: undefined,
   onChange: () => {},
 };

@@ -53,8 +53,8 @@ export const causesFirst = (risks) => groupByCause(risks).flatMap((cause) => [ca
 /**
  * Returns the services of an incident that customers reach by a route: those that are down, and those that depend on one
  * that is.
- * @param {object[]} risks Of the incident.
- * @param {object[]} services ServiceViews.
+ * @param {Data[]} risks Of the incident.
+ * @param {Data[]} services ServiceViews.
  * @param {import('./placement.js').Row[]} rows
  */
 function publicEffects(risks, services, rows) {
@@ -67,7 +67,7 @@ function publicEffects(risks, services, rows) {
 /**
  * Returns one entry for each incident, the most urgent first, with the services that customers have `missed` or find
  * `impaired`. It and its `effects` have the `href` of their views, and `isDown` if their service has no healthy instance.
- * @param {object} status The answer of /v1/status.
+ * @param {Data} status The answer of /v1/status.
  * @param {import('./placement.js').Row[]} rows They say which services call each other.
  */
 export function findConcerns({ risks = [], services }, rows = []) {

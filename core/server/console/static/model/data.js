@@ -10,7 +10,7 @@ const lacksCopies = ({ copies = [], replication }) =>
 
 /**
  * What a VolumeView can lack, the worst first. The second argument says whether backups fail or are overdue.
- * @type {[string, import('../ui/parts.js').Tone, (view: object, areBackupsLate: boolean) => unknown][]}
+ * @type {[string, import('../ui/parts.js').Tone, (view: Data, areBackupsLate: boolean) => unknown][]}
  */
 const PROTECTIONS = [
   ['unavailable', 'bad', (view) => view.trouble],

@@ -5,16 +5,16 @@ import { serviceState } from './states.js';
 
 /**
  * @typedef {object} Loss
- * @property {object[]} pauses The findings that interrupt a service, with its `family`.
- * @property {object[]} writes The findings that cost a service data, with its `family`.
- * @property {object[]} others The findings that interrupt no service.
+ * @property {Data[]} pauses The findings that interrupt a service, with its `family`.
+ * @property {Data[]} writes The findings that cost a service data, with its `family`.
+ * @property {Data[]} others The findings that interrupt no service.
  * @property {Map<string, string[]>} waiting For each family that still runs, the interrupted ones that it calls.
  * @property {string[]} goOn The remaining families that serve now.
  */
 
 /**
  * @param {string} node
- * @param {object[]} risks Of /v1/cluster/check.
+ * @param {Data[]} risks Of /v1/cluster/check.
  * @param {import('./placement.js').Row[]} rows
  * @returns {Loss}
  */

@@ -8,7 +8,7 @@ const LOADED = [...COMPARED, 'instance_status', 'node', 'route'];
 /** Counters and times that change along with the fields that matter. */
 const BOOKKEEPING = new Set(['format', 'revisions', 'rollouts', 'keep_until', 'since', 'left', 'certificates']);
 
-/** @typedef {{seq: number, meta: object, objects: Object<string, Map<string, object>>}} Moment */
+/** @typedef {{seq: number, meta: Data, objects: Object<string, Map<string, Data>>}} Moment */
 
 const metaOf = async (seq) => (await get(`audit/records/${seq}`)).txn.meta;
 
@@ -44,7 +44,7 @@ function diffFields(before, after, path = []) {
  * Returns the objects that differ.
  * @param {Moment} earlier
  * @param {Moment} later
- * @returns {{kind: string, id: string, action: string, fields: object[], before?: object, after?: object}[]}
+ * @returns {{kind: string, id: string, action: string, fields: Data[], before?: Data, after?: Data}[]}
  */
 export function compareMoments(earlier, later) {
   const changes = [];

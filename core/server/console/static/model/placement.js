@@ -5,23 +5,23 @@ import { inContext, instanceState } from './states.js';
 /**
  * @typedef {object} Place What one service has on one node.
  * @property {{revision: number, state: string, count: number}[]} instances
- * @property {object[]} volumes VolumeViews.
- * @property {object} [copy] A VolumeReplicaView.
+ * @property {Data[]} volumes VolumeViews.
+ * @property {Data} [copy] A VolumeReplicaView.
  */
 
 /**
  * @typedef {object} Row
  * @property {string} name
  * @property {string} family The name of its ensemble, or else its own.
- * @property {object} view The ServiceView.
- * @property {object[]} routes
+ * @property {Data} view The ServiceView.
+ * @property {Data[]} routes
  * @property {string[]} callers The families that call it, of those that the user may see.
  * @property {Map<string, Place>} places By node.
  */
 
 /**
  * Counts InstanceViews by revision and state.
- * @param {object[]} views
+ * @param {Data[]} views
  */
 function countAlike(views) {
   const groups = Map.groupBy(views, (view) => `${view.instance.revision} ${instanceState(view)}`);
@@ -32,9 +32,9 @@ function countAlike(views) {
 
 /**
  * Joins the lists of the API into one row for each service.
- * @param {object} status
- * @param {object[]} nodes
- * @param {{instances: object[], volumes: object[], routes: object[]}} lists
+ * @param {Data} status
+ * @param {Data[]} nodes
+ * @param {{instances: Data[], volumes: Data[], routes: Data[]}} lists
  * @returns {Row[]}
  */
 export function placeServices({ services }, nodes, { instances, volumes, routes }) {

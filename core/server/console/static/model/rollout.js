@@ -81,7 +81,7 @@ export function hasNeverServed(rollouts, revision) {
 /**
  * Returns the revision that the active one has replaced when it was released; 0: none. After a rollback, that is not the
  * revision that was just taken back.
- * @param {object[]} rollouts Of one service.
+ * @param {Data[]} rollouts Of one service.
  * @param {number} active
  */
 export function formerRevision(rollouts, active) {

@@ -30,16 +30,16 @@ export function nodeState({ member, node, status }) {
 
 /**
  * Reports whether a NodeView does not answer.
- * @param {object} node
+ * @param {Data} node
  */
 export const isSilent = (node) => ['unreachable', 'down', 'shut down'].includes(nodeState(node));
 
 /**
  * Adds to each InstanceView what its own status cannot say: that it only waits for a rollback, or that this status is
  * the last word of a silent node.
- * @param {object[]} instances
- * @param {object[]} services ServiceViews.
- * @param {object[]} nodes NodeViews.
+ * @param {Data[]} instances
+ * @param {Data[]} services ServiceViews.
+ * @param {Data[]} nodes NodeViews.
  */
 export function inContext(instances, services, nodes) {
   const silent = new Set(nodes.filter(isSilent).map(({ name }) => name));

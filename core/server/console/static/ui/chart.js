@@ -43,7 +43,7 @@ function runsOf(samples, field, maxStep) {
  * @property {number} [end] Default: the time of the last sample.
  * @property {number} [maxStep] Samples that are more milliseconds apart have a gap between them.
  * @property {(value: number) => string} [format]
- * @property {keyof GRIDS} [grid]
+ * @property {keyof typeof GRIDS} [grid]
  * @property {{at: string, label: string, title: string, look: string}[]} [marks] Events, as vertical lines.
  */
 

@@ -17,7 +17,7 @@ const TOAST_TIME = 6 * SECOND;
  * @property {import('../lib/dom.js').Content} [details] A plan, or more fields.
  * @property {boolean} [isResult] The change is made, and the dialog shows its warnings.
  * @property {'primary' | 'danger'} [kind]
- * @property {(options: import('../lib/api.js').Options, values: object) => Promise<object>} [send]
+ * @property {(options: import('../lib/api.js').Options, values: Data) => Promise<Data>} [send]
  * Gets the options for write(). Without it, the dialog only informs.
  * @property {() => Promise<Plan>} [next] Plans the following step, whose dialog opens after this one.
  */

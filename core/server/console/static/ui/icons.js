@@ -35,5 +35,5 @@ const paths = {
   bad: `${CIRCLE}M8 5v3.5M8 11v.1`,
 };
 
-/** @param {keyof paths} name */
+/** @param {keyof typeof paths} name */
 export const icon = (name) => h('svg.icon', { viewBox: '0 0 16 16', 'aria-hidden': 'true' }, h('path', { d: paths[name] }));

@@ -17,7 +17,7 @@ export const serviceLinks = (names, tab = '') =>
 export const nodeLink = (name) => link(`#/nodes/${name}`, name);
 export const instanceLink = (id) => link(`#/instances/${id}`, code(id));
 /**
- * @param {object} rollout
+ * @param {Data} rollout
  * @param {import('../lib/dom.js').Content} label
  */
 export const rolloutLink = (rollout, label = rolloutID(rollout)) => link(`#/rollouts/${rolloutID(rollout)}`, label);

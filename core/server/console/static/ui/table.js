@@ -17,7 +17,7 @@ const scrollers = new Map();
 
 /**
  * A title, a function that returns the content of a cell, and a layout. A wide column takes the spare room and wraps.
- * @typedef {[string, (row: object) => import('../lib/dom.js').Content, ('number' | 'wide')?]} Column
+ * @typedef {[string, (row: Data) => import('../lib/dom.js').Content, ('number' | 'wide')?]} Column
  */
 
 function visibleRange(label, total) {
@@ -32,9 +32,9 @@ const spacer = (rows) => rows > 0 && h('tr', { 'aria-hidden': 'true', style: { h
 /**
  * @param {object} table
  * @param {string} table.label Unique in its view.
- * @param {object[]} [table.rows]
+ * @param {Data[]} [table.rows]
  * @param {(Column | false)[]} table.columns
- * @param {(row: object) => string} [table.key] Identifies a row, so that the focus stays with it.
+ * @param {(row: Data) => string} [table.key] Identifies a row, so that the focus stays with it.
  * @param {import('../lib/dom.js').Content} [table.none] Shown instead of an empty table.
  */
 export function table({ label, rows, columns, key, none = 'None.' }) {

@@ -12,7 +12,7 @@ const FIRST_SERVICES = 6;
 
 /**
  * Returns one effect for each service that is down or calls one that is, that waits for a decision, or that has lost writes.
- * @param {object} incident
+ * @param {Data} incident
  */
 function urgentEffects({ effects, service }) {
   const ofOthers = Map.groupBy(effects.filter((effect) => effect.service !== service), (effect) => effect.service);
@@ -20,7 +20,7 @@ function urgentEffects({ effects, service }) {
   return [...ofOthers.values()].map((all) => all.find(remedyButton) ?? all.find(isUrgent)).filter(Boolean);
 }
 
-/** @param {object} incident */
+/** @param {Data} incident */
 function effectList(incident) {
   const urgent = urgentEffects(incident);
   const shown = urgent.slice(0, FIRST_SERVICES);
@@ -40,7 +40,7 @@ function effectList(incident) {
 }
 
 /**
- * @param {object} concern
+ * @param {Data} concern
  * @param {import('../lib/dom.js').Content} details
  */
 function row(concern, details) {

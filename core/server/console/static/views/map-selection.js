@@ -23,9 +23,9 @@ const MAX_NAMES = 12;
 
 /**
  * @param {{node?: string, service?: string}} query
- * @param {object[]} nodes
+ * @param {Data[]} nodes
  * @param {Row[]} rows
- * @param {object} [losses] The answer of /v1/cluster/check, or its error.
+ * @param {Data} [losses] The answer of /v1/cluster/check, or its error.
  * @returns {Selection | undefined}
  */
 export function selectionOf(query, nodes, rows, losses) {
@@ -82,8 +82,8 @@ function ofService({ name, family, callers }, rows) {
 
 /**
  * Returns why the cost of a loss cannot be shown, if it cannot.
- * @param {object} node
- * @param {object} [losses]
+ * @param {Data} node
+ * @param {Data} [losses]
  * @returns {Content}
  */
 function whyNoForecast(node, losses) {
@@ -96,7 +96,7 @@ function whyNoForecast(node, losses) {
   return isLeaderless ? h('p', 'That is unknown while the cluster has no leader.') : problem(losses.error);
 }
 
-/** @param {object} finding Its loss has data. */
+/** @param {Data} finding Its loss has data. */
 function lostWrites({ family, code, loss }) {
   const what = {
     recent: `up to ${loss.up_to && period(loss.up_to)}`,
@@ -107,9 +107,9 @@ function lostWrites({ family, code, loss }) {
 }
 
 /**
- * @param {object} node
+ * @param {Data} node
  * @param {Row[]} rows
- * @param {object} [losses]
+ * @param {Data} [losses]
  * @returns {Selection}
  */
 function ofNode(node, rows, losses) {

@@ -36,9 +36,9 @@ export function clusterMap(page) {
   }
 
   /**
-   * @param {object} status
-   * @param {object[]} nodes
-   * @param {{rows: Row[], usage: object[], losses?: object}} picture
+   * @param {Data} status
+   * @param {Data[]} nodes
+   * @param {{rows: Row[], usage: Data[], losses?: Data}} picture
    * @param {{tabs: Content, findingsOf: (name: string) => Content}} frame What the map shares with the table of the services.
    */
   function render({ addresses = [] }, nodes, { rows, usage, losses }, { tabs, findingsOf }) {
@@ -85,7 +85,7 @@ function wiresOf(ends) {
   });
 }
 
-/** @param {object} view An AddressView. */
+/** @param {Data} view An AddressView. */
 const unheldAddress = ({ address, unreachable }) => badge(`${address.ip}: ${unreachable ? 'holder unknown' : 'no holder'}`, 'bad');
 
 /**
@@ -103,15 +103,15 @@ function selector(page, kind, name) {
 
 /**
  * @param {import('../lib/page.js').Page} page
- * @param {object} node
+ * @param {Data} node
  */
 const columnClass = (page, node) => [isSilent(node) && 'silent', page.query.node === node.name && 'supposed'].filter(Boolean).join(' ');
 
 /**
  * @param {import('../lib/page.js').Page} page
- * @param {object} node
- * @param {object[]} addresses
- * @param {object[]} usage Of all machines.
+ * @param {Data} node
+ * @param {Data[]} addresses
+ * @param {Data[]} usage Of all machines.
  */
 function nodeHead(page, node, addresses, usage) {
   const held = addresses.filter(({ holders }) => holders.includes(node.name));
@@ -126,7 +126,7 @@ function nodeHead(page, node, addresses, usage) {
 
 /**
  * How full a machine is. Of several disks, the fullest counts.
- * @param {object} usage
+ * @param {Data} usage
  */
 function gauges({ cpu, cores, memory, memory_available: available, disks = [] }) {
   const shares = { CPU: cpu / cores, Memory: 1 - available / memory, Disk: Math.max(...disks.map(({ free, size }) => 1 - free / size)) };
@@ -137,7 +137,7 @@ function gauges({ cpu, cores, memory, memory_available: available, disks = [] })
 /**
  * @param {import('../lib/page.js').Page} page
  * @param {Row} row
- * @param {object[]} nodes
+ * @param {Data[]} nodes
  * @param {Content} note What the selection means for the service, and its findings.
  * @param {string} [wire] The classes of the calls that pass this row.
  */
@@ -165,7 +165,7 @@ function release({ name, view, routes }) {
 
 /**
  * @param {Row} row
- * @param {object} node
+ * @param {Data} node
  */
 function place({ places, view: { membership } }, node) {
   const { instances = [], volumes = [], copy } = places.get(node.name) ?? {};
@@ -189,7 +189,7 @@ function instanceChip({ revision, state, count: alike }) {
     alike > 1 && `${alike} × `, revision ? `r${revision}` : 'found', !isHealthy && ` ${state}`);
 }
 
-/** @param {object} copy A VolumeReplicaView. */
+/** @param {Data} copy A VolumeReplicaView. */
 function copyChip({ state, age }) {
   const [oldness, isCurrent] = [age ? `${period(age)} old` : 'age unknown', state === 'current'];
   return h('span.data.copy', { class: !isCurrent && 'warn' }, icon('copy'),

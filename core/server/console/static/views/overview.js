@@ -87,7 +87,7 @@ function joinServices(status, rollouts, measured, vulnerable) {
 
 /**
  * What the overview says without a problem. A copy of a volume is no backup: it also has each mistake at once.
- * @param {object[]} [volumes] VolumeViews. If they could not be read, it is unknown whether all is well.
+ * @param {Data[]} [volumes] VolumeViews. If they could not be read, it is unknown whether all is well.
  */
 function calm(volumes) {
   if (!volumes) return undefined;

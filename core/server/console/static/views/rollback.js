@@ -54,7 +54,7 @@ async function planTogether({ name, services }) {
  * @param {string} label
  * @param {string} service
  * @param {number} [to]
- * @param {(applied: object) => void} [onApplied]
+ * @param {(applied: Data) => void} [onApplied]
  */
 export function rollbackButton(label, service, to, onApplied) {
   return plannedButton(label, async () => {

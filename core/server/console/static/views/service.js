@@ -21,8 +21,8 @@ import { vulnerabilitiesTab } from './vulnerabilities.js';
 
 /**
  * @typedef {object} Tab
- * @property {() => Promise<object>} load
- * @property {(data: object, view: object) => import('../lib/dom.js').Content} render Also gets the ServiceView.
+ * @property {() => Promise<Data>} load
+ * @property {(data: Data, view: Data) => import('../lib/dom.js').Content} render Also gets the ServiceView.
  */
 
 const TABS = [
