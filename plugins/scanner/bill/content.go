@@ -151,6 +151,7 @@ func (c Content) Matchable() []pkg.Package {
 			Type:     syft.Type(p.Type),
 			Language: syft.Language(p.Language),
 			PURL:     p.PURL,
+			Arch:     p.arch(),
 			Metadata: p.metadata(),
 		}
 		if p.Distribution != nil {
@@ -187,9 +188,18 @@ func (p *Package) metadata() any {
 			SemanticVersion: p.JVM.Semantic,
 		}}
 	case p.RPM != nil:
-		return pkg.RpmMetadata{Epoch: p.RPM.Epoch, ModularityLabel: p.RPM.Module, Arch: p.RPM.Arch}
-	case p.APK != nil:
-		return pkg.ApkMetadata{Arch: p.APK.Arch}
+		return pkg.RpmMetadata{Epoch: p.RPM.Epoch, ModularityLabel: p.RPM.Module}
 	}
 	return nil
+}
+
+// arch returns the architecture of a package; empty: the advisories of all architectures apply.
+func (p *Package) arch() string {
+	switch {
+	case p.RPM != nil:
+		return p.RPM.Arch
+	case p.APK != nil:
+		return p.APK.Arch
+	}
+	return ""
 }

@@ -196,6 +196,7 @@ func content(packages []pkg.Package, context pkg.Context, inventory *sbom.SBOM) 
 			}
 		}
 		out.setMetadata(p.Metadata)
+		out.setArch(p.Type, p.Arch)
 		c.Packages[i] = out
 	}
 	if inventory != nil {
@@ -216,9 +217,19 @@ func (p *Package) setMetadata(metadata any) {
 			Semantic: m.Release.SemanticVersion,
 		}
 	case pkg.RpmMetadata:
-		p.RPM = &RPM{Epoch: m.Epoch, Module: m.ModularityLabel, Arch: m.Arch}
-	case pkg.ApkMetadata:
-		p.APK = &APK{Arch: m.Arch}
+		p.RPM = &RPM{Epoch: m.Epoch, Module: m.ModularityLabel}
+	}
+}
+
+// setArch keeps the architecture of a package. The format of bills has one only for RPM and APK.
+func (p *Package) setArch(kind syftpkg.Type, arch string) {
+	switch {
+	case arch == "":
+	case kind == syftpkg.RpmPkg:
+		p.RPM = cmp.Or(p.RPM, &RPM{})
+		p.RPM.Arch = arch
+	case kind == syftpkg.ApkPkg:
+		p.APK = &APK{Arch: arch}
 	}
 }
 
