@@ -31,26 +31,31 @@ func TestProgramWithoutPackagesIsUnknown(t *testing.T) {
 }
 
 func TestGoProgramWithoutModulesHasAStandardLibrary(t *testing.T) {
-	const headers = 64 + 56
+	const headers, names = 64 + 56 + 3*64, "\x00.go.buildinfo\x00"
 	info := "\xff Go buildinf:\x08\x02" + string(make([]byte, 16)) + "\x08go1.25.6" + string(make([]byte, 32))
 	program, err := binary.Append(nil, binary.LittleEndian, struct {
 		elf.Header64
 		elf.Prog64
+		Sections [3]elf.Section64
 	}{
 		elf.Header64{
 			Ident: [16]byte{0x7f, 'E', 'L', 'F', 2, 1, 1}, Type: uint16(elf.ET_EXEC), Version: 1, Phoff: 64,
-			Phentsize: 56, Phnum: 1,
+			Phentsize: 56, Phnum: 1, Shoff: 64 + 56, Shentsize: 64, Shnum: 3, Shstrndx: 2,
 		},
 		elf.Prog64{
 			Type: uint32(elf.PT_LOAD), Flags: uint32(elf.PF_R | elf.PF_W), Off: headers, Vaddr: 4096,
 			Filesz: uint64(len(info)), Memsz: uint64(len(info)),
+		},
+		[3]elf.Section64{
+			1: {Name: 1, Type: uint32(elf.SHT_PROGBITS), Addr: 4096, Off: headers, Size: uint64(len(info))},
+			2: {Type: uint32(elf.SHT_STRTAB), Off: uint64(headers + len(info)), Size: uint64(len(names))},
 		},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	path := filepath.Join(t.TempDir(), "server")
-	if err := os.WriteFile(path, append(program, info...), 0o600); err != nil {
+	if err := os.WriteFile(path, append(program, info+names...), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	content, err := Make(scan.KindFile, path)
