@@ -25,6 +25,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 const (
@@ -132,6 +134,10 @@ func runOwed(ctx context.Context, o options, folders []string, s *scheduler) err
 	}
 	if !o.byChanges && len(o.parts) == 0 {
 		past.printCosts(os.Stdout, all)
+	}
+	if len(o.parts) > 0 {
+		fmt.Printf("The next lines are only about %s. `make soak LIST=1` names all that is owed.\n",
+			english.Some(o.parts, 3))
 	}
 	return finish(ctx, outcome, past.owed(all))
 }
