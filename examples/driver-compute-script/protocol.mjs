@@ -39,14 +39,14 @@ function* descendants(namespace) {
 
 const reference = (type) => `messages[${JSON.stringify(type.fullName.slice(1))}]`;
 
-/** A message: what protobufjs would make of it when it is first used, which reads fields' types in "types". */
+/** A message: what protobufjs would make of it when it is first used, which reads "types" and the constructor "C". */
 function message(type) {
   const absent = type.fieldsArray.filter((field) => field.map).map((field) => `${JSON.stringify(field.name)}: util.emptyObject`);
   return `{
 const types = [];
-const ctor = function () {};
-ctor.prototype = { ${absent.join(', ')} };
-${reference(type)} = { types, ctor,
+const C = function () {};
+C.prototype = { ${absent.join(', ')} };
+${reference(type)} = { types,
 encode: ${encoder(type)},
 decode: ${decoder(type)},
 fromObject: ${converter.fromObject(type)},
