@@ -32,7 +32,7 @@ func containerURL(address *url.URL) (string, error) {
 		return "", err
 	}
 
-	// The token is part of each request's URL, so whoever gives an address could have it sent to any server.
+	// The token is part of each request's URL, so an address that names another server would reveal it.
 	if options.SASToken != "" && !isSameServer(account, ofEnvironment) {
 		return "", errors.New("with AZURE_STORAGE_SAS_TOKEN, only the environment may name the account and its server")
 	}
