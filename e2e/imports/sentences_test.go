@@ -17,7 +17,7 @@ var sentenceReaders = map[string]map[string]int{
 		"core/api/client/error_limit.go": 1, "core/api/client/sessions.go": 1, "core/api/client/unreachable.go": 2,
 	},
 	"the text comes from a library, which has no type for this error": {
-		"cmd/instar/app.go": 1, "cmd/instard/app.go": 1, "core/platform/compose/load.go": 2,
+		"cmd/instar/app.go": 1, "cmd/instard/app.go": 1, "core/platform/compose/load.go": 1,
 		"core/feature/acme/dns_cloudflare.go": 3, "core/node/agent/health/probe.go": 1,
 		"core/platform/bucket/cloud/failure.go": 1, "core/policy/explain.go": 8, "core/spec/parse.go": 1,
 	},

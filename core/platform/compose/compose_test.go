@@ -99,7 +99,7 @@ func TestBrokenFileNamesItsLine(t *testing.T) {
 		web + "    ports: 80\n":            ":4: services.web.ports",
 		web + "    ports: ['80:http']\n":   ":4: services.web.ports",
 		web + "    ports: ['${P:?}:80']\n": "set P in .env",
-		web + "    links: a\n":             ":4: services.web.links: must be a list",
+		web + "    links: a\n":             ":4: services.web.links: services.web.links must be a list",
 		web + "    command: {a: b}\n":      ":4: services.web.command",
 		web + "    command: a 'b\n":        ":4: services.web.command",
 		web + "    command: a ${b\n":       ":4: services.web.command",

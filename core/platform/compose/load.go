@@ -271,9 +271,6 @@ func (in *input) locate(ctx context.Context, failure error) error {
 			switch {
 			case err == nil:
 			case err.Error() == failure.Error() || depth == 3 && e.key[2] != "extends":
-				if problem, repeatsKey := strings.CutPrefix(err.Error(), e.key.String()+" "); repeatsKey {
-					err = errors.New(problem)
-				}
 				return e.errorf("%w%s", err, in.unsetBelow(e.key))
 			case fallback == nil:
 				fallback = e.errorf("%w", failure)
