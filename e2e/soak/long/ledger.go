@@ -121,9 +121,9 @@ func (l *ledger) printCosts(out io.Writer, jobs []job) {
 }
 
 // printOwed prints a line for each folder.
-func printOwed(out io.Writer, owed []job) {
+func (l *ledger) printOwed(out io.Writer, owed []job) {
 	if len(owed) == 0 {
-		fmt.Fprintf(out, "Nothing is owed. To run all again, remove %s.\n", ledgerFile)
+		fmt.Fprintf(out, "Nothing is owed. To run all again, remove %s.\n", l.path)
 		return
 	}
 

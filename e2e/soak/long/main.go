@@ -1,6 +1,6 @@
 // Command long runs the long tests, each in a process of its own. .ci/soak starts it at the top of the repository:
 //
-//	long [-changed] [-budget DURATION] [-list] [PART…] <FOLDERS
+//	long [-changed] [-budget DURATION] [-ledger FILE] [-list] [PART…] <FOLDERS
 //	long -repeat ROUNDS [-budget DURATION] [FOLDER…] <FOLDERS
 //
 // It reads the folders with tests from its input, and runs the tests of the parts that are owed: those that have not
@@ -45,6 +45,7 @@ var errFailed = errors.New("a test has failed")
 type options struct {
 	byChanges bool
 	budget    time.Duration
+	ledger    string
 	onlyLists bool
 	rounds    int
 	parts     []string
@@ -56,6 +57,7 @@ func main() {
 	var o options
 	flag.BoolVar(&o.byChanges, "changed", false, "begin with what the commits since the last release concern")
 	flag.DurationVar(&o.budget, "budget", 0, "begin no test after this time; 0: no limit")
+	flag.StringVar(&o.ledger, "ledger", ledgerFile, "the file that remembers what has passed")
 	flag.BoolVar(&o.onlyLists, "list", false, "print the tests in their order, and run none")
 	flag.IntVar(&o.rounds, "repeat", 0, "run the short tests of the folders this often")
 	flag.Parse()
@@ -107,7 +109,7 @@ func runOwed(ctx context.Context, o options, folders []string, s *scheduler) err
 	if err != nil {
 		return err
 	}
-	past, err := openLedger(ledgerFile, keys)
+	past, err := openLedger(o.ledger, keys)
 	if err != nil {
 		return err
 	}
@@ -139,7 +141,7 @@ func runOwed(ctx context.Context, o options, folders []string, s *scheduler) err
 		fmt.Printf("The next lines are only about %s. `make soak LIST=1` names all that is owed.\n",
 			english.Some(o.parts, 3))
 	}
-	return finish(ctx, outcome, past.owed(all))
+	return finish(ctx, outcome, past, past.owed(all))
 }
 
 // order returns the owed jobs that this run takes, in their order.
@@ -179,11 +181,11 @@ func withLoneJobsLast(jobs []job) []job {
 }
 
 // finish prints the last lines, and returns an error if the run does not count as a success.
-func finish(ctx context.Context, o outcome, owed []job) error {
+func finish(ctx context.Context, o outcome, past *ledger, owed []job) error {
 	if err := writeOwed(owedFile, owed); err != nil {
 		return err
 	}
-	printOwed(os.Stdout, owed)
+	past.printOwed(os.Stdout, owed)
 	o.print(os.Stdout)
 
 	switch {
