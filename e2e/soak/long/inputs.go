@@ -31,8 +31,9 @@ type inputs struct {
 }
 
 // keysOf returns a digest of what each job depends on: the programs, its own source, and the pages that it names.
-func (r repository) keysOf(jobs []job) (map[string]string, error) {
-	in, err := readInputs(r)
+// No job depends on the ledger, which may be a file of the checkout.
+func (r repository) keysOf(jobs []job, ledger string) (map[string]string, error) {
+	in, err := readInputs(r, ledger)
 	if err != nil {
 		return nil, err
 	}
@@ -96,10 +97,16 @@ func rigOf(file string) string {
 // mayName reports whether a source has a string that ends with the name of a page.
 func mayName(source, page string) bool { return strings.Contains(source, path.Base(page)+`"`) }
 
-func readInputs(repo repository) (inputs, error) {
+func readInputs(repo repository, ledger string) (inputs, error) {
 	files, err := repo.files()
 	if err != nil {
 		return inputs{}, err
+	}
+	if written, err := os.Stat(ledger); err == nil {
+		files = slices.DeleteFunc(files, func(file string) bool {
+			info, err := os.Stat(filepath.Join(string(repo), file))
+			return err == nil && os.SameFile(info, written)
+		})
 	}
 
 	in := inputs{rigs: map[string]string{}, pages: map[string]string{}, tests: map[string]string{}}

@@ -34,6 +34,7 @@ func TestAnEditOwesWhatDependsOnIt(t *testing.T) {
 		"e2e/simulate/judge.go":       "package old",
 		"e2e/bench/store/main.go":     "package old",
 		"e2e/host/image":              "old",
+		"ledger.json":                 "old",
 		"e2e/host/life_test.go":       "package life\nfunc TestLife(t *T) {}",
 	}
 
@@ -50,12 +51,13 @@ func TestAnEditOwesWhatDependsOnIt(t *testing.T) {
 	}
 	jobs[0].test.Name, jobs[1].test.Name = "TestGuide", "TestOther"
 	jobs[4].test.Name = "TestLife"
-	before, err := repo.keysOf(jobs)
+	before, err := repo.keysOf(jobs, "ledger.json")
 	failOn(t, err)
 
 	for _, edit := range []struct{ file, from, to, owed string }{
 		{"CHANGELOG.md", "old", "new", ""},
 		{"core/DESIGN.md", "old", "new", ""},
+		{"ledger.json", "old", "new", ""},
 		{"docs/start/guide.md", "old", "new", "TestGuide"},
 		{"docs/operation/cluster.md", "old", "new", "TestGuide TestOther TestLife"},
 		{"docs/drivers/ec2.md", "old", "new", "plugins/ec2"},
@@ -76,7 +78,7 @@ func TestAnEditOwesWhatDependsOnIt(t *testing.T) {
 		{"e2e/a/a_test.go", "      {}", " { build() }", "TestGuide TestOther"},
 	} {
 		write(t, edit.file, strings.Replace(files[edit.file], edit.from, edit.to, 1))
-		after, err := repo.keysOf(jobs)
+		after, err := repo.keysOf(jobs, "ledger.json")
 		failOn(t, err)
 		write(t, edit.file, files[edit.file])
 
@@ -92,7 +94,7 @@ func TestAnEditOwesWhatDependsOnIt(t *testing.T) {
 	}
 
 	failOn(t, os.Remove("e2e/testdata/shop.hcl"))
-	after, err := repo.keysOf(jobs)
+	after, err := repo.keysOf(jobs, "ledger.json")
 	failOn(t, err)
 	if after["e2e/a TestOther"] == before["e2e/a TestOther"] {
 		t.Error("a deleted file owes nothing")

@@ -105,7 +105,7 @@ func runOwed(ctx context.Context, o options, folders []string, s *scheduler) err
 	}
 
 	repo := repository(".")
-	keys, err := repo.keysOf(all)
+	keys, err := repo.keysOf(all, o.ledger)
 	if err != nil {
 		return err
 	}
