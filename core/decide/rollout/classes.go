@@ -70,12 +70,11 @@ func (p *planner) classifyInstances() {
 func (p *planner) classOf(inst *Instance) class {
 	allowed := progressTimeout(p.v.spec(inst.Revision))
 	late := p.afterAdoption(inst, inst.Begun().Add(allowed), allowed)
-	_, listed := p.listed[inst.ID]
 	node := p.v.node(&inst.Instance)
 	if node.Vanished && node.State == NodeUnreachable && p.isReplaceableEarly(inst) {
 		node.State = NodeDown
 	}
-	served := inst.Status.Verified || inst.Left != 0 || listed ||
+	served := p.wasHealthy(inst) ||
 		p.v.spec(inst.Revision).Single && node.State != NodeReady // it may serve, and nothing may replace it
 	switch {
 	case inst.Desired != core.DesiredRun, inst.Status.Shutdown:
@@ -111,6 +110,12 @@ func (p *planner) classOf(inst *Instance) class {
 	}
 	p.wakeAt(late)
 	return classStarting
+}
+
+// wasHealthy reports whether an instance has ever passed its checks: its status says so, or a route has listed it.
+func (p *planner) wasHealthy(inst *Instance) bool {
+	_, listed := p.listed[inst.ID]
+	return inst.Status.Verified || inst.Left != 0 || listed
 }
 
 // isReplaceableEarly reports whether a second instance is harmless, and can do the work on another node.

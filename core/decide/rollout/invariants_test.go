@@ -133,8 +133,8 @@ func (m *machine) checkI2(before served) {
 	}
 }
 
-// checkStored checks the stored objects after every step.
-func (m *machine) checkStored() {
+// checkRoutes checks I1 and I7 in the stored routes.
+func (m *machine) checkRoutes() {
 	for name, route := range m.routes {
 		if route.Generation < m.generation[name] {
 			m.t.Fatalf("I7: route %s went from generation %d to %d", name, m.generation[name], route.Generation)
@@ -151,6 +151,11 @@ func (m *machine) checkStored() {
 			}
 		}
 	}
+}
+
+// checkStored checks the stored objects after every step.
+func (m *machine) checkStored() {
+	m.checkRoutes()
 	if why := m.weightViolation(); why != "" {
 		m.t.Fatal(why)
 	}

@@ -70,6 +70,7 @@ func TestSingleNeverRunsTwice(t *testing.T) {
 				if both := m.overlapping(); both != "" {
 					m.t.Fatalf("%s run at the same time", both)
 				}
+				m.checkRoutes()
 			}
 		}
 		control := func(t *rapid.T) {
@@ -303,6 +304,36 @@ func TestSingleOnDownNode(t *testing.T) {
 				t.Errorf("active %d, %s: %s", again.service.Active, again.overlapping(), again.last.Waiting)
 			}
 		})
+	}
+}
+
+// A database that recovers takes minutes to start. If its node misses some heartbeats meanwhile, requests still wait.
+func TestSingleStartsWhileItsNodeIsSilent(t *testing.T) {
+	for _, state := range []rollout.NodeState{rollout.NodeUnreachable, rollout.NodeDown} {
+		w := singleWorld(t)
+		w.bad[1] = true // no instance becomes healthy
+		w.ends(w.live(1)[0], core.InstanceFailed)
+		for range 30 {
+			if live := w.live(1); len(live) == 1 && w.statuses[live[0]].Phase == core.InstanceRunning {
+				break
+			}
+			w.stepSingle(t)
+		}
+		starting := w.live(1)[0]
+
+		for _, state := range []rollout.NodeState{state, rollout.NodeReady} {
+			w.node(w.instances[starting].Node, state)
+			w.plan(99)
+			w.plan(99)
+			wantPools(t, w, "1:100[]")
+			if w.routes["web"].Hold == nil {
+				t.Errorf("node state %v: requests are not held", state)
+			}
+		}
+
+		w.bad[1] = false
+		w.settle(time.Minute)
+		wantPools(t, w, "1:100["+starting[6:]+"]")
 	}
 }
 

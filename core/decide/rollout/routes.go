@@ -199,6 +199,9 @@ func (p *planner) endpoints(revision int, noneServes bool, spec *core.RouteSpec)
 	if noneServes {
 		members = slices.DeleteFunc(slices.Concat(g.of(classUnhealthy), g.of(classUnreachable), g.of(classDown)),
 			p.isDrainedNow)
+
+		// A single instance on a silent node has those classes even while it starts, because nothing may replace it.
+		members = slices.DeleteFunc(members, func(i int) bool { return !p.wasHealthy(&p.v.Instances[i]) })
 	}
 	members = slices.DeleteFunc(members, p.isFencedOff)
 	slices.Sort(members)
