@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/e2e/lib/lab"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
@@ -135,6 +137,15 @@ func (w *world) flap(ctx context.Context, name string) error {
 			stop()
 			return <-ended
 		}, nil
+	})
+}
+
+// hasFlappingNode reports whether instar still avoids a node that has flapped. It does so for a minute after the
+// repair, and a hint that needs the node may fail until then.
+func (w *world) hasFlappingNode(ctx context.Context) bool {
+	nodes, err := w.api().NodeViews(ctx, client.List{})
+	return err == nil && slices.ContainsFunc(nodes.Items, func(n core.NodeView) bool {
+		return n.Status != nil && n.Status.Flapping
 	})
 }
 

@@ -151,8 +151,9 @@ func (p *player) typeHints(ctx context.Context) error {
 // typeOffered types the hints of one output. They may exclude each other, so a refusal counts only until one of them
 // has changed something.
 func (p *player) typeOffered(ctx context.Context) (refusal, _ error) {
-	offered, mustWork := p.offered, p.isCalm()
+	offered := p.offered
 	p.offered = nil
+	mustWork := len(offered) > 0 && p.isCalm() && !p.hasFlappingNode(ctx)
 	for _, h := range offered {
 		if !p.isAdvisable(ctx, h.Step) {
 			p.say(h.Step, "a hint whose condition does not hold")
