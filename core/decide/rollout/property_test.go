@@ -197,7 +197,7 @@ func (m *machine) anyNode(t *rapid.T) {
 		return
 	}
 	switch rapid.SampledFrom([]string{
-		"unreachable", "unreachable", "down", "crash", "ready", "ready", "drain", "undrain", "remove",
+		"unreachable", "unreachable", "down", "crash", "vanish", "ready", "ready", "drain", "undrain", "remove",
 	}).Draw(t, "state") {
 	case "unreachable":
 		m.node(name, rollout.NodeUnreachable)
@@ -206,6 +206,11 @@ func (m *machine) anyNode(t *rapid.T) {
 	case "crash":
 		m.crash(name)
 		m.node(name, rollout.NodeUnreachable)
+	case "vanish":
+		m.node(name, rollout.NodeUnreachable)
+		vanished := m.nodes[name]
+		vanished.Vanished = true
+		m.nodes[name] = vanished
 	case "ready":
 		m.node(name, rollout.NodeReady)
 	case "drain":

@@ -78,7 +78,10 @@ func TestSingleNeverRunsTwice(t *testing.T) {
 				m.must(m.apply(rapid.IntRange(1, 5).Draw(t, "revision"), 1))
 				return
 			}
-			m.plan(rapid.SampledFrom([]int{1 << 30, 1 << 30, 1, 0}).Draw(t, "most"))
+			before := m.view()
+			m.last = rollout.Plan(before, m.now)
+			m.checkI5(&before, &m.last)
+			m.write(m.last, rapid.SampledFrom([]int{1 << 30, 1 << 30, 1, 0}).Draw(t, "most"))
 		}
 		rt.Repeat(map[string]func(*rapid.T){
 			"control": act(control), "control again": act(control), "control more": act(control),

@@ -285,6 +285,7 @@ func (w *world) reachable(t *rollout.Target) bool {
 func (w *world) node(name string, s rollout.NodeState) {
 	n := w.nodes[name]
 	n.State, n.StateText = s, "down since noon"
+	n.Vanished = false
 	if s == rollout.NodeReady {
 		n.StateText = ""
 	}
