@@ -23,6 +23,8 @@ type database struct {
 	names  map[string]bool // names of the packages with rules, in lower case
 	cpes   bool
 	source int // the position of its folder
+
+	rewriter vulnerability.SearchRuleProvider
 }
 
 func openDatabase(dir string, cpes bool) (*database, error) {
@@ -31,6 +33,12 @@ func openDatabase(dir string, cpes bool) (*database, error) {
 		return nil, fmt.Errorf("%s is damaged, import its advisories again: %w", dir, err)
 	}
 	d := &database{reader: reader, rules: grypedb.NewVulnerabilityProvider(reader), cpes: cpes}
+	rewriter, ok := d.rules.(vulnerability.SearchRuleProvider)
+	if !ok {
+		return nil, errors.Join(errors.New("this build of grype has no search rules"), reader.Close())
+	}
+	d.rewriter = rewriter
+
 	d.names, err = names(dir)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s is damaged, import its advisories again: %w", dir, err), reader.Close())
@@ -99,7 +107,7 @@ func (p *provider) FindVulnerabilities(criteria ...vulnerability.Criteria) ([]vu
 		for _, c := range all {
 			switch c.(type) {
 			case *search.PackageNameCriteria, *search.UnaffectedCriteria, *search.EcosystemCriteria, *search.IDCriteria,
-				*search.CPECriteria, *search.DistroCriteria:
+				*search.CPECriteria, *search.DistroCriteria, *search.RuleCriteria:
 				lookup = append(lookup, c)
 			default:
 				others = append(others, c)
@@ -133,10 +141,7 @@ func (p *provider) FindVulnerabilities(criteria ...vulnerability.Criteria) ([]vu
 func (p *provider) concerned(packages []pkg.Package) []int {
 	var some []int
 	for i := range packages {
-		names := p.PackageSearchNames(packages[i])
-		for _, upstream := range packages[i].Upstreams {
-			names = append(names, upstream.Name)
-		}
+		names := p.allNames(&packages[i])
 		if slices.ContainsFunc(p.databases, func(d *database) bool {
 			return d.cpes && len(packages[i].CPEs) > 0 ||
 				slices.ContainsFunc(names, func(name string) bool { return d.names[indexed(name, packages[i].Type)] })
@@ -197,9 +202,12 @@ func question(lookup []vulnerability.Criteria) (key, named string, byCPE bool) {
 		case *search.CPECriteria:
 			byCPE = true
 			fmt.Fprintf(&text, "cpe %s\n", c.CPE.Attributes.BindToFmtString())
+		case *search.RuleCriteria: // such a search never falls back to a similar distribution
+			text.WriteString("by a rule\n")
 		case *search.DistroCriteria:
 			for _, d := range c.Distros {
-				fmt.Fprintf(&text, "distribution %t %s %s %s %q\n", c.Exact, d.Type, d.Version, d.Codename, d.Channels)
+				fmt.Fprintf(&text, "distribution %t %s %s %s %q %q\n",
+					c.Exact, d.Type, d.Version, d.Codename, d.Channels, d.IDLike)
 			}
 		}
 	}

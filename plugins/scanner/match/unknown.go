@@ -198,11 +198,7 @@ func (m *Matcher) unreadable(packages []pkg.Package) []string {
 	has := map[string]bool{}
 	for i := range packages {
 		p := &packages[i]
-		names := m.provider.PackageSearchNames(*p)
-		for _, upstream := range p.Upstreams {
-			names = append(names, upstream.Name)
-		}
-		for _, name := range names {
+		for _, name := range m.provider.allNames(p) {
 			has[string(p.Type)+" "+strings.ToLower(name)] = true
 		}
 	}

@@ -182,6 +182,16 @@ func (w workshop) bill() string {
 		{"type": "library", "name": "lodash", "version": "4.17.20", "purl": "pkg:npm/lodash@4.17.20"}]}`}), "bom.json")
 }
 
+// renamedPackages returns a bill with rebuilds of Root.io, which have the advisories of their originals.
+func (w workshop) renamedPackages() string {
+	//nolint:lll // the lines are data
+	return filepath.Join(w.files("renamed",
+		map[string]string{"bom.json": `{"bomFormat": "CycloneDX", "specVersion": "1.4", "version": 1, "components": [
+		{"type": "library", "name": "rootio-libssl3", "version": "3.0.9-1", "purl": "pkg:deb/debian/rootio-libssl3@3.0.9-1?arch=amd64&upstream=rootio-openssl&distro=debian-12"},
+		{"type": "library", "name": "rootio_requests", "version": "2.19.0", "purl": "pkg:pypi/rootio_requests@2.19.0"},
+		{"type": "library", "name": "@rootio/lodash", "version": "4.17.20", "purl": "pkg:npm/%40rootio/lodash@4.17.20"}]}`}), "bom.json")
+}
+
 func (w workshop) image(root string) v1.Image {
 	layer := root + ".tar"
 	w.run(root, "tar", "-cf", layer, ".")

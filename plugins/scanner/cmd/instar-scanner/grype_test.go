@@ -63,6 +63,7 @@ func TestAsGrype(t *testing.T) {
 		},
 		{"go, without it", scan.KindFile, w.program("writes", "fmt.Println(language.English.String(), len(os.Args))"), 0},
 		{"a bill of another program", scan.KindBill, w.bill(), 4},
+		{"packages that a vendor has renamed", scan.KindBill, w.renamedPackages(), 3},
 	} {
 		t.Run(artifact.name, func(t *testing.T) {
 			ours := findings(t, folder, artifact.kind, artifact.path)
