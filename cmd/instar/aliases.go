@@ -92,12 +92,14 @@ func isNumber(word string) bool {
 	return err == nil
 }
 
-// spellID lets each command take an id both as "shop/3" and as "shop 3". The arguments of l must be the last of args.
+// spellID lets each command take an id both as "shop/3" and as "shop 3". It gets args from flagsFirst.
 func spellID(l *cmdline.Line, args []string) []string {
-	if len(l.Args) == 0 || l.Literal {
+	before := args[:max(len(args)-len(l.Args), 0)]
+	hasArguments := len(l.Args) > 0 && slices.Equal(args[len(before):], l.Args) // with -h, they are dropped
+	if !hasArguments || l.Literal {
 		return args
 	}
-	before := args[:len(args)-len(l.Args)]
+
 	switch strings.NewReplacer("[", "", "]", "").Replace(l.Command.ArgsUsage) {
 	case "SERVICE NUMBER", "SERVICE TASK", "SERVICE TASK RUN":
 		if parts := strings.Split(l.Args[0], "/"); !slices.Contains(parts, "") {

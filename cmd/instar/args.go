@@ -21,9 +21,10 @@ func flagsFirst(app *cli.App, args []string) []string {
 	out := []string{args[0]}
 	flags, commands := app.Flags, app.Commands
 	rest, needsCommand := args[1:], true
+	var leading []string // the flags between the last command and its arguments
 	for len(rest) > 0 {
 		n := leadingFlags(flags, rest)
-		leading, _ := partition(flags, rest[:n])
+		leading, _ = partition(flags, rest[:n])
 		out = append(out, leading...)
 		rest = rest[n:]
 		if len(rest) == 0 || rest[0] == "--" {
@@ -37,12 +38,12 @@ func flagsFirst(app *cli.App, args []string) []string {
 			break
 		}
 		out = append(out, rest[0])
-		rest = rest[1:]
+		rest, leading = rest[1:], nil
 		flags, commands = cmd.Flags, cmd.Subcommands
 		needsCommand = len(commands) > 0 && !hasFlag(cmd, "o") // see inherit
 	}
 	moved, positional := partition(flags, rest)
-	if asksForHelp(flags, moved) {
+	if asksForHelp(flags, slices.Concat(leading, moved)) {
 		positional = nil // the library would take the first one for a topic of the help
 	}
 	return append(append(out, moved...), positional...)

@@ -1,8 +1,11 @@
 package main
 
 import (
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 )
@@ -16,6 +19,8 @@ func TestFlagsFirst(t *testing.T) {
 		"instar service show shop -o=yaml":             "instar service show -o=yaml shop",
 		"instar logs shop -f -tail 5":                  "instar logs -f -tail 5 shop",
 		"instar rollback shop -to 2 -h":                "instar rollback -to 2 -h",
+		"instar rollback -h shop":                      "instar rollback -h",
+		"instar -h rollback":                           "instar -h rollback",
 		"instar rollback shop -reason -h":              "instar rollback -reason -h shop",
 		"instar logs -- -f":                            "instar logs -- -f",
 		"instar audit prove 7 -file log -key k":        "instar audit prove -file log -key k 7",
@@ -30,4 +35,28 @@ func TestFlagsFirst(t *testing.T) {
 			t.Errorf("%s\nbecomes %s\nwant    %s", in, got, want)
 		}
 	}
+}
+
+// People add -h to a line that they have half typed, or to a hint.
+func TestHelpBesideArguments(t *testing.T) {
+	var check func(path []string, commands []*cli.Command)
+	check = func(path []string, commands []*cli.Command) {
+		for _, c := range commands {
+			path := slices.Concat(path, []string{c.Name})
+			if len(c.Subcommands) > 0 {
+				check(path, c.Subcommands)
+				continue
+			}
+
+			for _, rest := range []string{"shop migrate -h", "-h shop migrate", "shop/3 -h"} {
+				var out, errOut strings.Builder
+				line := slices.Concat(path, strings.Fields(rest))
+				code := run(t.Context(), line, strings.NewReader(""), &out, &errOut)
+				if code != 0 || !strings.Contains(out.String(), strings.Join(path, " ")+" - ") {
+					t.Errorf("%s exits with %d: %s%.200s", line, code, &errOut, &out)
+				}
+			}
+		}
+	}
+	check([]string{"instar"}, newApp(ui.New(strings.NewReader(""), &strings.Builder{}, &strings.Builder{})).Commands)
 }
