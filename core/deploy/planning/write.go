@@ -1,6 +1,7 @@
 package planning
 
 import (
+	"iter"
 	"reflect"
 	"time"
 
@@ -96,10 +97,11 @@ func (w *Writer) Write(tx *state.Tx, view *rollout.View, d *rollout.Decision) {
 	}
 }
 
-// putUnchangedService writes the service unchanged if the transaction creates, starts or ends instances. Of two
-// concurrent transactions that do so, only one is then committed.
+// putUnchangedService writes the service unchanged if the transaction creates, starts or ends instances, or adds one to
+// a route. Of two concurrent transactions that do so, only one is then committed.
 func (w *Writer) putUnchangedService(tx *state.Tx, view *rollout.View, d *rollout.Decision) {
-	if !d.RemoveService && (w.made > 0 || changesInstances(view, d)) {
+	needsGuard := w.made > 0 || changesInstances(view, d) || addsEndpoints(view, d)
+	if needsGuard && !d.RemoveService {
 		state.Services.Put(tx, view.Service.Name, view.Service)
 	}
 }
@@ -120,6 +122,42 @@ func changesInstances(view *rollout.View, d *rollout.Decision) bool {
 		}
 	}
 	return false
+}
+
+// addsEndpoints reports whether a decision puts an instance into a route, and no route had it. A command that was
+// planned before that would destroy the instance without a drain (I5).
+func addsEndpoints(view *rollout.View, d *rollout.Decision) bool {
+	if len(d.Routes) == 0 {
+		return false
+	}
+
+	listed := map[string]bool{}
+	for i := range view.Routes {
+		for id := range drainedEndpoints(&view.Routes[i].Route) {
+			listed[id] = true
+		}
+	}
+	for i := range d.Routes {
+		for id := range drainedEndpoints(&d.Routes[i]) {
+			if !listed[id] {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// drainedEndpoints yields the instances of a route that need a drain: all but the early ones.
+func drainedEndpoints(route *core.Route) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for _, pool := range route.Pools {
+			for _, e := range pool.Endpoints {
+				if !e.Early && !yield(e.Instance) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // Advance writes an operator's change and the planner's decision about it, except new instances: the leader creates
