@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/instarhq/instar/raftstore/forward"
+	"github.com/instarhq/instar/sdk/sdktest"
 )
 
 // network connects test nodes over loopback TCP, and can block each direction between two nodes.
@@ -217,7 +218,7 @@ func (n *network) listen(t *testing.T, node string, moved bool) (*layer, net.Lis
 		defer n.mu.Unlock()
 		address, ok := addresses[node]
 		if !ok || moved {
-			address = "127.0.0.1:0"
+			address = sdktest.FreeAddress(t) // no other test gets it while this node is stopped
 		}
 		listener, err := net.Listen("tcp", address)
 		if err != nil {
