@@ -2,10 +2,13 @@ package raftstore
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
@@ -29,6 +32,35 @@ func keepBusy(t *testing.T, leader *node, value string) {
 	ctx, cancel := context.WithCancel(context.Background())
 	t.Cleanup(cancel)
 	go func() { _, _ = leader.Propose(ctx, writeTxn("stuck", value)) }()
+}
+
+// A failure begins to shut Raft down. Close must wait for that, or Raft would read closed files, and panic.
+func TestEachShutdownWaitsForRaft(t *testing.T) {
+	t.Parallel()
+	c := newNodes(t, 1, nil)
+	n := c.leader()
+	before, _ := n.log.LastIndex() // it never fails
+	thaw := hangLog(t, n)
+	keepBusy(t, n, "x")
+	waittest.Until(t, "Raft hangs in a write", func() bool {
+		last, _ := n.log.LastIndex()
+		return last > before
+	})
+	n.fail(errors.New("the test has stopped it"))
+	waittest.Until(t, "the first shutdown has begun", func() bool { return n.raft.State() == raft.Shutdown })
+
+	ended := make(chan error, 1)
+	go func() { ended <- n.shutdownRaft() }()
+	select {
+	case err := <-ended:
+		t.Fatalf("the second shutdown has ended with %v, while Raft still writes", err)
+	case <-time.After(200 * time.Millisecond): // a slow machine can only hide the fault
+	}
+
+	thaw()
+	if err := <-ended; err != nil {
+		t.Error(err)
+	}
 }
 
 func TestLeaderThatCannotCommitGivesWay(t *testing.T) {

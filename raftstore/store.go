@@ -47,6 +47,7 @@ type Store struct {
 
 	raftMu      sync.Mutex // between start and shutdownRaft
 	raftStopped bool
+	endRaft     func() error // shuts Raft down once; each call returns when its goroutines have ended
 
 	failOnce sync.Once
 	failed   chan error // receives one error and is closed
@@ -85,6 +86,15 @@ func Open(ctx context.Context, config Config) (*Store, error) {
 func newStore(config Config) *Store {
 	s := &Store{config: config, failed: make(chan error, 1), queue: newQueue(config.Now, config.Node)}
 	s.leader.init()
+
+	// Only the first shutdown of Raft waits for its goroutines. After a failure, Close is the second caller, and must not
+	// close the files under them.
+	s.endRaft = sync.OnceValue(func() error {
+		future := s.raft.Shutdown()
+		err := closeTransport(s.transport) // ends requests to unreachable nodes, for which Raft waits
+		return errors.Join(err, future.Error())
+	})
+
 	s.history.wake = make(chan struct{}, 1)
 	s.stopping, s.stop = context.WithCancelCause(context.Background())
 	return s
@@ -278,19 +288,17 @@ func (s *Store) fail(err error) {
 // shutdownRaft ends Raft, or prevents its start.
 func (s *Store) shutdownRaft() error {
 	s.raftMu.Lock()
-	r := s.raft
+	hasStarted := s.raft != nil
 	s.raftStopped = true
 	s.raftMu.Unlock()
-	if r == nil {
+	if !hasStarted {
 		if s.transport == nil {
 			return nil
 		}
 		return closeTransport(s.transport)
 	}
-	future := r.Shutdown()
-	err := closeTransport(s.transport) // ends requests to unreachable nodes, for which Raft waits
 	ended := make(chan error, 1)
-	go func() { ended <- errors.Join(err, future.Error()) }()
+	go func() { ended <- s.endRaft() }()
 	select {
 	case err := <-ended:
 		return err
