@@ -130,6 +130,65 @@ func differ(a, b core.TreeHead) bool {
 	return a.Origin == b.Origin && a.Size == b.Size && a.Root != b.Root
 }
 
+// compareWithVoters stops a new leader with another history before it acts. Its barrier does not prove that it has the
+// right one: if both histories have reached the same term, Raft takes the shorter log for a part of the longer one.
+// It returns when a quorum agrees. No answer proves nothing, so it also returns after some time.
+func (s *Store) compareWithVoters(term context.Context) {
+	voters := s.otherVoters()
+	if s.config.Forward == nil || len(voters) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(term, comparePatience)
+	defer cancel()
+
+	type answer struct {
+		voter        forward.Peer
+		mine, theirs core.TreeHead
+		err          error
+	}
+	answers := make(chan answer, len(voters))
+	for _, voter := range voters {
+		go func() {
+			mine, theirs, err := s.headsWith(ctx, voter)
+			answers <- answer{voter, mine, theirs, err}
+		}()
+	}
+
+	lacking := (len(voters) + 1) / 2 // for a quorum with this node
+	for range voters {
+		switch a := <-answers; {
+		case a.err != nil:
+			s.config.Logger.Debug("the log was not compared", "with", a.voter.Node, "error", a.err)
+		case differ(a.mine, a.theirs):
+			s.settle(a.voter, a.mine.Origin)
+		default:
+			lacking--
+		}
+		if lacking == 0 {
+			return
+		}
+	}
+}
+
+// headsWith returns the heads of this node and of a peer, at the length of the shorter log.
+func (s *Store) headsWith(ctx context.Context, peer forward.Peer) (mine, theirs core.TreeHead, err error) {
+	progress, err := s.config.Forward.Progress(ctx, peer)
+	if err != nil {
+		return mine, theirs, err
+	}
+	size := min(s.Seq(), progress.Seq)
+	if size == 0 {
+		return mine, theirs, nil // an empty log contradicts none
+	}
+
+	mine, err = s.HeadAt(ctx, size)
+	if err != nil {
+		return mine, theirs, err
+	}
+	theirs, err = s.config.Forward.Compare(ctx, peer, s.probe(size))
+	return mine, theirs, err
+}
+
 // lacksRecordsOf reports whether a voter has applied a record that this leader will never have. Such voters refuse its
 // entries, so it never becomes ready.
 func (s *Store) lacksRecordsOf(ctx context.Context, voter forward.Peer) bool {

@@ -20,6 +20,7 @@ type fork struct {
 	others []string // have continued without them
 	common uint64
 	head   core.TreeHead // of alone
+	term   uint64        // of its last entry
 }
 
 // newFork leaves all nodes stopped. The side of the lost records has the given number of elections.
@@ -47,6 +48,7 @@ func newFork(t *testing.T, elections int, lose func(*nodes), tune func(*Config))
 	c.start(reverted, false)
 	lose(c)
 	f.head = c.agree()
+	f.term = c.running[f.alone].raft.CurrentTerm()
 	c.stop(f.alone)
 	c.stop(reverted)
 	c.dirs[reverted] = oldDisk
@@ -109,6 +111,10 @@ func TestForkedVoterStops(t *testing.T) {
 			writes("kept", c.others)(f.nodes)
 			kept := f.agree()
 
+			// Idle voters have nothing that contradicts it. If it won an election, they would rightly take its records.
+			if c.others == 0 {
+				f.tune = func(config *Config) { comparesOften(config); config.Heartbeat = time.Hour }
+			}
 			if fork := f.returns(); len(fork.Lost) < c.lost {
 				t.Errorf("%d records are lost, and it lists %+v", c.lost, fork.Lost)
 			}
@@ -118,6 +124,7 @@ func TestForkedVoterStops(t *testing.T) {
 			}
 
 			// Without its store, it follows the others, which have lost nothing.
+			f.tune = comparesOften
 			f.write(f.leader(), "later")
 			f.dirs[f.alone] = t.TempDir()
 			n := f.start(f.alone, false)
@@ -145,6 +152,37 @@ func TestLeaderWithoutTheRecordsOfItsVotersStops(t *testing.T) {
 	if n.stopping.Err() != nil {
 		f.stop(f.alone)
 	}
+	f.write(f.leader(), "later")
+	f.agree()
+	if head, err := f.leader().HeadAt(t.Context(), kept.Size); err != nil || head != kept {
+		t.Errorf("the cluster has %+v, %v, and had %+v", head, err, kept)
+	}
+}
+
+// Both sides can reach the same term. Then Raft takes the shorter log for the beginning of the longer one, and no voter
+// refuses an entry of a forked leader. It must stop before it acts, and not only at the next regular comparison.
+func TestForkedLeaderOfTheSameTermStops(t *testing.T) {
+	t.Parallel()
+	var f *fork
+	var kept core.TreeHead
+	waittest.Until(t, "both sides have had the same number of elections", func() bool {
+		f = newFork(t, 0, writes("lost", 9), func(c *Config) { c.watchEvery = time.Hour })
+		for _, name := range f.others {
+			f.start(name, false)
+		}
+		writes("kept", 2)(f.nodes)
+		kept = f.agree()
+		return f.leader().raft.CurrentTerm() == f.term
+	})
+
+	// Without each other, they can only elect the forked node.
+	b, c := f.running[f.others[0]], f.running[f.others[1]]
+	f.network.cut(b.Node(), c.Node())
+	f.network.cut(c.Node(), b.Node())
+	waittest.Until(t, "they have no leader", func() bool { return b.Leader() == "" && c.Leader() == "" })
+	f.returns()
+
+	f.network.heal()
 	f.write(f.leader(), "later")
 	f.agree()
 	if head, err := f.leader().HeadAt(t.Context(), kept.Size); err != nil || head != kept {

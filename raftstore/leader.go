@@ -81,6 +81,7 @@ func (s *Store) takeOver(term context.Context) {
 			err = s.begin()
 		}
 		if err == nil {
+			s.compareWithVoters(term)
 			if term.Err() == nil { // otherwise lead has resigned, or waits for us
 				s.queue.resume(s.machine.Position().Time)
 				s.leader.set(term)
