@@ -205,6 +205,7 @@ func Immutable(records []core.Record) ([]string, error) {
 func Ordered(records []core.Record) ([]string, error) {
 	var broken []string
 	routes, reports := map[string]core.Route{}, map[string]uint64{}
+	removed := map[string]bool{} // the reports of routes that were removed, and are not in effect again
 	err := replay(records, func(w *World, r *core.Record) {
 		for i := range r.Txn.Ops {
 			op := &r.Txn.Ops[i]
@@ -217,8 +218,15 @@ func Ordered(records []core.Record) ([]string, error) {
 						r.Seq, op.ID, now.Generation, before.Generation))
 				}
 				routes[op.ID] = now
-			case op.Kind == core.KindRouteStatus && !op.Delete:
+			case op.Kind == core.KindRouteStatus && op.Delete:
+				removed[op.ID] = true
+			case op.Kind == core.KindRouteStatus:
 				now := w.Reports[op.ID].Generation
+				if now == 0 && removed[op.ID] {
+					continue // a new route has the name, and this data plane could not apply it yet
+				}
+				delete(removed, op.ID)
+
 				if now < reports[op.ID] {
 					broken = append(broken,
 						fmt.Sprintf("I7: record %d: %s went from generation %d back to %d", r.Seq, op.ID, reports[op.ID], now))

@@ -203,6 +203,14 @@ func TestViolationsAreFound(t *testing.T) {
 		"I7 data plane went back": {Ordered, func(l *logbook) {
 			l.at(200, "x", report(2))
 		}, "from generation 3 back to 2"},
+		"I7 data plane went back after a removal": {Ordered, func(l *logbook) {
+			l.at(200, "x", object{core.KindRouteStatus, "web@n1/local", nil})
+			l.at(210, "x", report(0))
+			l.at(220, "x", report(2))
+		}, "from generation 3 back to 2"},
+		"I7 data plane lost its route": {Ordered, func(l *logbook) {
+			l.at(200, "x", report(0))
+		}, "from generation 3 back to 0"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := replacement(t)
@@ -212,6 +220,15 @@ func TestViolationsAreFound(t *testing.T) {
 				t.Errorf("broken %q, error %v, want one with %q", broken, err, c.want)
 			}
 		})
+	}
+}
+
+func TestNewRouteOfTheSameNameBeginsWithoutAGeneration(t *testing.T) {
+	l := replacement(t)
+	l.at(200, "x", object{core.KindRouteStatus, "web@n1/local", nil})
+	l.at(210, "x", report(0))
+	if broken, err := Ordered(l.records); err != nil || len(broken) != 0 {
+		t.Errorf("broken %v, error %v", broken, err)
 	}
 }
 
