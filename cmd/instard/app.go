@@ -93,6 +93,7 @@ func newApp() *cli.App {
 		},
 	}
 	cmdline.AcceptYes(app.Commands)
+	checkArguments(app.Commands)
 	return app
 }
 

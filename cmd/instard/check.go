@@ -33,8 +33,8 @@ func checkCommand() *cli.Command {
 }
 
 func check(c *cli.Context) error {
-	if format := c.String("o"); c.Args().Present() || format != "text" && format != "json" {
-		return usagef("expected no arguments, and -o text or -o json")
+	if format := c.String("o"); format != "text" && format != "json" {
+		return usagef("expected -o text or -o json")
 	}
 	file, err := nodeconfig.Load(c.String("config"))
 	if err != nil {

@@ -26,8 +26,8 @@ func shutdownCommand() *cli.Command {
 }
 
 func shutDown(c *cli.Context) error {
-	if c.Args().Present() || c.Duration("timeout") <= 0 {
-		return usagef("expected no arguments, and a -timeout above 0s")
+	if c.Duration("timeout") <= 0 {
+		return usagef("expected a -timeout above 0s")
 	}
 	logger, err := newLogger("warn", false, os.Stderr)
 	if err != nil {
