@@ -94,7 +94,7 @@ func Play(ctx context.Context, config Config, h History) (_ Outcome, err error) 
 	}
 	if err != nil {
 		for _, line := range []string{
-			"status", "events", "instance list", "volume list", "volume snapshot list", "audit list -n 150",
+			"status", "events", "instance list", "volume list", "volume snapshot list", "audit list -n 0",
 		} {
 			r := p.instar(ctx, p.sound(0), parseStep(line), commandLimit)
 			p.Logs += "--- instar " + line + "\n" + r.stdout + r.stderr
