@@ -32,6 +32,7 @@ type judge struct {
 	secrets      map[string]*fact   // by team: the latest value
 	hasPolicy    bool
 	beforePolicy []string // the versions that were applied without it
+	excepted     []string // the services that have an exception, which outlasts another apply of the policy
 	wasDisturbed bool     // there was a fault, so a node may still have an older route
 
 	failovers  map[string]failover  // of db, by name

@@ -76,6 +76,8 @@ func TestJudgeOfSteps(t *testing.T) {
 		{"copy; failover; apply shop-db.2.hcl; = 2 shop-0 1 2; apply shop-db.3.hcl; = 3 shop-0 1 3", "data"},
 		{"blog@n1 instar service restart shop-db", "teams"},
 		{"policy apply policy.hcl; apply shop-db.2.forbidden.hcl", "policy"},
+		{"policy apply policy.hcl; policy except deadline shop-web; apply shop-db.2.forbidden.hcl", "policy"},
+		{"policy except deadline shop-db; policy apply policy.hcl; apply shop-db.2.forbidden.hcl", ""},
 	} {
 		_, err := tell("; " + c.story)
 		wantCheck(t, c.story, err, c.check)

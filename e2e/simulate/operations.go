@@ -153,7 +153,7 @@ var operations = []operation{
 	{name: "count-requests", isRoutine: true},
 
 	// Only hints lead to this.
-	{name: "policy except", promise: func(c *claim) { c.hasPolicy = false }},
+	{name: "policy except", promise: exceptsService},
 
 	// Only bad days have these.
 	{name: "cluster remove", uses: "remove-member"},

@@ -29,7 +29,7 @@ func (c *claim) rollsOut(service string, versions, secrets []string) {
 func applies(c *claim) {
 	for _, d := range declarationsOf(c.Step) {
 		switch {
-		case c.isFinal && d.has("forbidden") && c.hasPolicy && !slices.Contains(c.beforePolicy, d.version):
+		case c.isFinal && d.has("forbidden") && c.mustPassPolicy(d.service, d.version):
 			c.broken = violated("policy", "%s is applied against the policy", d.fileName())
 		case c.isFinal && d.isBad():
 			c.broken = violated("exit", "%s cannot serve, but its apply exits with 0", d.fileName())
@@ -125,6 +125,13 @@ func deletes(c *claim) {
 }
 
 func setsPolicy(c *claim) { c.hasPolicy = c.hasPolicy || c.isFinal }
+
+func exceptsService(c *claim) { c.excepted = union(c.excepted, c.service()) }
+
+// mustPassPolicy reports whether the policy decides about a version of a service.
+func (j *judge) mustPassPolicy(service, version string) bool {
+	return j.hasPolicy && !slices.Contains(j.beforePolicy, version) && !slices.Contains(j.excepted, service)
+}
 
 func setsSecret(c *claim) {
 	team := teamOf(c.Words[2])
