@@ -216,12 +216,20 @@ func (c *sharing) checkOwnNode(s *Proposed) error {
 	}
 
 	for _, vol := range volumes {
-		if home := &volumes[0]; vol.Node != home.Node {
-			return errSharing(s.Name, "service %q needs its volumes on one node, but %s is on %s, and %s on %s",
-				s.Name, home.ID(), home.Node, vol.ID(), vol.Node).
-				WithHint("while node %s runs: `instar volume move %s -to %s`; to give up that data: `instar volume remove %s`",
-					vol.Node, s.Name, home.Node, vol.ID())
+		home := &volumes[0]
+		if vol.Node == home.Node {
+			continue
 		}
+
+		refusal := errSharing(s.Name, "service %q needs its volumes on one node, but %s is on %s, and %s on %s",
+			s.Name, home.ID(), home.Node, vol.ID(), vol.Node)
+		remove := core.Command("volume remove", vol.ID())
+		if why := state.WhyUnavailable(c.r, vol.Node, core.NodeDown); why != "" {
+			return refusal.WithHint("%s, and only a node that runs can move its volumes. If it is lost, to give up "+
+				"that data: `%s`. Then apply again", why, remove)
+		}
+		return refusal.WithHint("to bring them together: `%s`; to give up that data: `%s`",
+			core.Command("volume move", s.Name, "-to", home.Node), remove)
 	}
 	return nil
 }
