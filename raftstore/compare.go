@@ -185,7 +185,9 @@ func (s *Store) headsWith(ctx context.Context, peer forward.Peer) (mine, theirs 
 	if err != nil {
 		return mine, theirs, err
 	}
-	theirs, err = s.config.Forward.Compare(ctx, peer, s.probe(size))
+
+	// It sends its real head: a voter of 1.0.0 would log a probe as a difference.
+	theirs, err = s.config.Forward.Compare(ctx, peer, mine)
 	return mine, theirs, err
 }
 
