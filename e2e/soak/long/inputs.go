@@ -11,6 +11,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -148,17 +149,28 @@ func isPage(file string) bool {
 	return strings.HasPrefix(file, "docs/") || path.Base(file) == "DESIGN.md"
 }
 
-// readInput returns the content of a file, the target of a link, or the code of a Go file.
+// requiredSDK matches the lines of go.mod and go.sum with the version of the sdk. Every test builds with the sdk of the
+// checkout instead, and a release changes these lines after its soak.
+var requiredSDK = regexp.MustCompile(`(?m)^\s*github\.com/instarhq/instar/sdk v.*\n`)
+
+// readInput returns what can change a result: the content of a file, the target of a link, or the code of a Go file.
 func readInput(name string) (string, error) {
 	if target, err := os.Readlink(name); err == nil {
 		return target, nil
 	}
 
 	content, err := os.ReadFile(name)
-	if err != nil || filepath.Ext(name) != ".go" {
-		return string(content), err
+	if err != nil {
+		return "", err
 	}
-	return withoutComments(content), nil
+
+	switch filepath.Ext(name) {
+	case ".go":
+		return withoutComments(content), nil
+	case ".mod", ".sum":
+		return requiredSDK.ReplaceAllString(string(content), ""), nil
+	}
+	return string(content), nil
 }
 
 // withoutComments returns the tokens of Go source. Of the comments, only directives can change a program.

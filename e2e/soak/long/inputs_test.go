@@ -34,6 +34,8 @@ func TestAnEditOwesWhatDependsOnIt(t *testing.T) {
 		"e2e/simulate/judge.go":       "package old",
 		"e2e/bench/store/main.go":     "package old",
 		"e2e/host/image":              "old",
+		"go.mod":                      "require (\n\tgithub.com/instarhq/instar/sdk v0.1.0\n\tgo.etcd.io/bbolt v1.4.0\n)\n",
+		"plugins/ec2/go.sum":          "github.com/instarhq/instar/sdk v0.1.0/go.mod h1:old\n",
 		"ledger.json":                 "old",
 		"e2e/host/life_test.go":       "package life\nfunc TestLife(t *T) {}",
 	}
@@ -58,6 +60,9 @@ func TestAnEditOwesWhatDependsOnIt(t *testing.T) {
 		{"CHANGELOG.md", "old", "new", ""},
 		{"core/DESIGN.md", "old", "new", ""},
 		{"ledger.json", "old", "new", ""},
+		{"go.mod", "v0.1.0", "v1.1.0", ""},
+		{"plugins/ec2/go.sum", "v0.1.0/go.mod h1:old", "v1.1.0/go.mod h1:new", ""},
+		{"go.mod", "v1.4.0", "v1.4.1", all},
 		{"docs/start/guide.md", "old", "new", "TestGuide"},
 		{"docs/operation/cluster.md", "old", "new", "TestGuide TestOther TestLife"},
 		{"docs/drivers/ec2.md", "old", "new", "plugins/ec2"},
