@@ -73,8 +73,8 @@ test-repeated: ## looks for short tests that fail by chance, in the folders that
 test-%: ## stories, upgrade or modules: what CI runs beside make test and make lint; host: the package on machines with systemd; debian: with the programs of Debian 13
 	$(SCRATCH) .ci/soak $*
 
-soak: ## the long tests that have not passed with their present inputs; PART=NAME: a part or a test; BUDGET=1h; LEDGER=FILE; LIST=1; FULL=1: all tests, with the race detector
-	$(SCRATCH) .ci/soak $(if $(FULL),full,long -budget $(or $(BUDGET),0) $(if $(LEDGER),-ledger $(LEDGER)) $(if $(LIST),-list) $(PART))
+soak: ## the long tests that have not passed with their present inputs; PART=NAME: a part or a test; BUDGET=1h; LEDGER=FILE; LIST=1; RACE=1: with the race detector; FULL=1: also all other tests, with it
+	$(SCRATCH) .ci/soak $(if $(FULL),full,long -budget $(or $(BUDGET),0) $(if $(LEDGER),-ledger $(LEDGER)) $(if $(RACE),-race) $(if $(LIST),-list) $(PART))
 
 lint: ## the linters, apidiff and tsc over sources and configuration; ALL=1: also the modules that have not changed
 	$(SCRATCH) .ci/lint

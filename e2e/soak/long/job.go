@@ -20,6 +20,7 @@ type job struct {
 	suite  string       // of Debian, whose rsync, restic, btrfs and keepalived it gets; "": those of the machine
 	round  int          // of `make test-repeated`, which runs all short tests of the folder; 0 otherwise
 
+	addsRace   bool // the test has the race detector only because of `make soak RACE=1`
 	isAlone    bool // nothing runs beside it
 	takesHours bool // with its like; `make test-changed` leaves it out
 }
@@ -44,6 +45,9 @@ var (
 func (j job) String() string {
 	if j.round > 0 {
 		return fmt.Sprintf("%s #%d", j.folder, j.round)
+	}
+	if j.addsRace {
+		return fmt.Sprintf("%s %s (race)", j.folder, j.test.Name)
 	}
 	if j.suite != "" {
 		return fmt.Sprintf("%s %s (%s)", j.folder, cmp.Or(j.test.Name, "as a whole"), j.suite)
@@ -122,6 +126,21 @@ func jobsOfDebian(folder string, tests []catalog.Test, suite string) []job {
 		}
 	}
 	return jobs
+}
+
+// withRaceDetector returns the jobs that can have the race detector, and gives it to them. They have names of their
+// own, so that a pass with it and a pass without it do not count for each other.
+func withRaceDetector(jobs []job) []job {
+	var raced []job
+	for _, j := range jobs {
+		if j.test.Kind == catalog.Plain && j.suite == "" {
+			j.test.Kind, j.addsRace = catalog.Raced, true
+		}
+		if j.test.Kind == catalog.Raced {
+			raced = append(raced, j)
+		}
+	}
+	return raced
 }
 
 // ofParts returns the jobs that belong to one of the parts, or have that test's name. Without a part, it returns all.

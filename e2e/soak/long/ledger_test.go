@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/instarhq/instar/e2e/soak/catalog"
 )
 
 const fourTests = `package a
@@ -68,6 +70,24 @@ func TestASoakGoesOn(t *testing.T) {
 		if got := fmt.Sprint(next.owed(jobs)); got != want {
 			t.Errorf("%s owes %s, want %s", version, got, want)
 		}
+	}
+}
+
+func TestAPassWithTheRaceDetectorCountsApart(t *testing.T) {
+	jobs := []job{
+		{folder: "e2e/a", test: catalog.Test{Name: "TestPlain", Kind: catalog.Plain}},
+		{folder: "e2e/a", test: catalog.Test{Name: "TestPlain", Kind: catalog.Plain}, suite: "trixie"},
+		{folder: "e2e/a", test: catalog.Test{Name: "TestRaced", Kind: catalog.Raced}},
+		{folder: "e2e/host", test: catalog.Test{Name: "TestLife", Kind: catalog.Host}},
+		{folder: "benchmarks"},
+	}
+
+	raced := withRaceDetector(jobs)
+	if got := fmt.Sprint(raced); got != "[e2e/a TestPlain (race) e2e/a TestRaced]" {
+		t.Fatalf("with the race detector: %s", got)
+	}
+	if raced[0].test.Kind != catalog.Raced {
+		t.Errorf("%s is built as %s", raced[0], raced[0].test.Kind)
 	}
 }
 

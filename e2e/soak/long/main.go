@@ -1,6 +1,6 @@
 // Command long runs the long tests, each in a process of its own. .ci/soak starts it at the top of the repository:
 //
-//	long [-changed] [-budget DURATION] [-ledger FILE] [-list] [PART…] <FOLDERS
+//	long [-changed] [-budget DURATION] [-ledger FILE] [-race] [-list] [PART…] <FOLDERS
 //	long -repeat ROUNDS [-budget DURATION] [FOLDER…] <FOLDERS
 //
 // It reads the folders with tests from its input, and runs the tests of the parts that are owed: those that have not
@@ -46,6 +46,7 @@ type options struct {
 	byChanges bool
 	budget    time.Duration
 	ledger    string
+	isRaced   bool
 	onlyLists bool
 	rounds    int
 	parts     []string
@@ -58,6 +59,7 @@ func main() {
 	flag.BoolVar(&o.byChanges, "changed", false, "begin with what the commits since the last release concern")
 	flag.DurationVar(&o.budget, "budget", 0, "begin no test after this time; 0: no limit")
 	flag.StringVar(&o.ledger, "ledger", ledgerFile, "the file that remembers what has passed")
+	flag.BoolVar(&o.isRaced, "race", false, "give the race detector to the tests, and to the programs that they start")
 	flag.BoolVar(&o.onlyLists, "list", false, "print the tests in their order, and run none")
 	flag.IntVar(&o.rounds, "repeat", 0, "run the short tests of the folders this often")
 	flag.Parse()
@@ -98,6 +100,9 @@ func runOwed(ctx context.Context, o options, folders []string, s *scheduler) err
 	all, err := findJobs(folders, cmp.Or(os.Getenv("SUITE"), "trixie"))
 	if err != nil {
 		return err
+	}
+	if o.isRaced {
+		all = withRaceDetector(all)
 	}
 	all, err = ofParts(all, o.parts)
 	if err != nil {
