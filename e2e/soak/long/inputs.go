@@ -28,11 +28,13 @@ type inputs struct {
 	rigs     map[string]string // by path
 	pages    map[string]string // by path
 	tests    map[string]string // by path
+	support  map[string]string // by path: the source of the packages that only tests import
 	helpers  string            // the source of e2e/lib, which reads some pages for the tests
+	imports  imports
 }
 
-// keysOf returns a digest of what each job depends on: the programs, its own source, and the pages that it names.
-// No job depends on the ledger, which may be a file of the checkout.
+// keysOf returns a digest of what each job depends on: the programs, its own source, the packages that it imports, and
+// the pages that it names. No job depends on the ledger, which may be a file of the checkout.
 func (r repository) keysOf(jobs []job, ledger string) (map[string]string, error) {
 	in, err := readInputs(r, ledger)
 	if err != nil {
@@ -67,7 +69,8 @@ func (in inputs) keyOfTest(folder, source string) string {
 	// The scripts of packaging put all pages into the site and the packages.
 	readsAll := folder == "packaging" || strings.Contains(source, "packaging/site")
 	pages := digestOf(in.pages, func(page string) bool { return readsAll || mayName(naming, page) })
-	return digest(in.programs, in.digestOfRigs(folder+" "+source), source, pages)
+	support := in.digestOfSupport(func(tested string) bool { return tested == folder })
+	return digest(in.programs, in.digestOfRigs(folder+" "+source), support, source, pages)
 }
 
 // keyOfFolder is for a job that runs all tests below a folder. Those of the modules read the pages of their drivers.
@@ -76,7 +79,14 @@ func (in inputs) keyOfFolder(folder string) string {
 	pages := digestOf(in.pages, func(page string) bool {
 		return strings.HasPrefix(folder, "plugins/") && strings.HasPrefix(page, "docs/drivers/")
 	})
-	return digest(in.programs, in.digestOfRigs(folder), tests, pages)
+	support := in.digestOfSupport(func(tested string) bool { return strings.HasPrefix(tested+"/", folder+"/") })
+	return digest(in.programs, in.digestOfRigs(folder), support, tests, pages)
+}
+
+// digestOfSupport covers the packages that the tests of some folders import, and no program does.
+func (in inputs) digestOfSupport(counts func(folder string) bool) string {
+	linked := in.imports.linkedByTests(counts)
+	return digestOf(in.support, func(file string) bool { return linked[path.Dir(file)] })
 }
 
 // digestOfRigs covers the rigs whose name is in a text. A word that only contains it, such as "hostname", costs a
@@ -110,8 +120,11 @@ func readInputs(repo repository, ledger string) (inputs, error) {
 		})
 	}
 
-	in := inputs{rigs: map[string]string{}, pages: map[string]string{}, tests: map[string]string{}}
-	programs := map[string]string{}
+	in := inputs{
+		rigs: map[string]string{}, pages: map[string]string{}, tests: map[string]string{}, support: map[string]string{},
+		imports: readImports(repo, files),
+	}
+	programs, isInProgram := map[string]string{}, in.imports.linkedByPrograms()
 	for _, file := range files {
 		content, err := readInput(filepath.Join(string(repo), file))
 		if errors.Is(err, fs.ErrNotExist) {
@@ -129,6 +142,8 @@ func readInputs(repo repository, ledger string) (inputs, error) {
 			in.pages[file] = digest(content)
 		case rigOf(file) != "":
 			in.rigs[file] = digest(content)
+		case isSource(file) && !isInProgram[path.Dir(file)]:
+			in.support[file] = digest(content)
 		default:
 			programs[file] = digest(content)
 		}
@@ -139,6 +154,11 @@ func readInputs(repo repository, ledger string) (inputs, error) {
 
 	in.programs = digestOf(programs, func(string) bool { return true })
 	return in, nil
+}
+
+// isSource reports whether a file belongs to a Go package. Tests may copy or compile test data without importing it.
+func isSource(file string) bool {
+	return path.Ext(file) == ".go" && !strings.Contains(file, "/testdata/")
 }
 
 // isPage reports whether a file is only for readers. Other Markdown, such as a template's, is part of a program.

@@ -10,6 +10,8 @@ import (
 
 const twoTests = `package a
 
+import "github.com/instarhq/instar/e2e/lib/harness"
+
 func TestMain(m *M) { prepare() }
 func prepare()      {}
 
@@ -30,6 +32,12 @@ func TestAnEditOwesWhatDependsOnIt(t *testing.T) {
 		"e2e/testdata/shop.hcl": "old", "core/core.go": "package core\n\n// old\n//go:embed a\nconst limit = 1\n",
 		"core/core_test.go": "package old", "plugins/ec2/ec2_test.go": "package old",
 		"e2e/lib/harness/machines.go": `package harness; const page = "docs/operation/cluster.md"`,
+		"e2e/lib/harness/wait.go":     `package harness; import "github.com/instarhq/instar/e2e/lib/need"`,
+		"e2e/lib/need/need.go":        "package need; const old = 1",
+		"sdk/mutant/mutant.go":        "package mutant; const old = 1",
+		"plugins/ec2/mutant_test.go":  `package ec2; import "github.com/instarhq/instar/sdk/mutant"`,
+		"cmd/instar/main.go":          `package main; import "github.com/instarhq/instar/core"`,
+		"e2e/testdata/a/a.go":         "package old",
 		"e2e/a/a_test.go":             twoTests,
 		"e2e/simulate/judge.go":       "package old",
 		"e2e/bench/store/main.go":     "package old",
@@ -71,6 +79,9 @@ func TestAnEditOwesWhatDependsOnIt(t *testing.T) {
 		{"core/core.go", "= 1", "= 2", all},
 		{"cmd/templates/README.md", "old", "new", all},
 		{"e2e/testdata/shop.hcl", "old", "new", all},
+		{"e2e/testdata/a/a.go", "old", "new", all},
+		{"e2e/lib/need/need.go", "old", "new", "TestGuide TestOther"},
+		{"sdk/mutant/mutant.go", "old", "new", "plugins/ec2"},
 		{"e2e/simulate/judge.go", "old", "new", "TestGuide"},
 		{"e2e/bench/store/main.go", "old", "new", "benchmarks"},
 		{"e2e/host/image", "old", "new", "TestLife"},
