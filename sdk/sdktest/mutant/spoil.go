@@ -112,6 +112,8 @@ func falseValue(m protoreflect.Message, field protoreflect.FieldDescriptor) prot
 		return protoreflect.ValueOf(!old)
 	case int64:
 		return protoreflect.ValueOf((old + 1) * 1000)
+	case uint64:
+		return protoreflect.ValueOf((old + 1) * 1000)
 	case string:
 		return protoreflect.ValueOf(old + "-false")
 	case []byte:
