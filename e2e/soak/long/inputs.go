@@ -29,8 +29,9 @@ type inputs struct {
 	pages    map[string]string // by path
 	tests    map[string]string // by path
 	support  map[string]string // by path: the source of the packages that only tests import
-	helpers  string            // the source of e2e/lib, which reads some pages for the tests
 	imports  imports
+
+	isReadByHelpers map[string]bool // by the path of a page: e2e/lib reads it for the tests
 }
 
 // keysOf returns a digest of what each job depends on: the programs, its own source, the packages that it imports, and
@@ -61,14 +62,14 @@ func (r repository) keysOf(jobs []job, ledger string) (map[string]string, error)
 }
 
 func (in inputs) keyOfTest(folder, source string) string {
-	naming := source
-	if strings.HasPrefix(folder, "e2e/") {
-		naming += in.helpers
-	}
+	hasHelpers := strings.HasPrefix(folder, "e2e/")
 
 	// The scripts of packaging put all pages into the site and the packages.
 	readsAll := folder == "packaging" || strings.Contains(source, "packaging/site")
-	pages := digestOf(in.pages, func(page string) bool { return readsAll || mayName(naming, page) })
+	pages := digestOf(in.pages, func(page string) bool {
+		isReadForIt := hasHelpers && in.isReadByHelpers[page]
+		return readsAll || isReadForIt || mayName(source, page)
+	})
 	support := in.digestOfSupport(func(tested string) bool { return tested == folder })
 	return digest(in.programs, in.digestOfRigs(folder+" "+source), support, source, pages)
 }
@@ -122,9 +123,10 @@ func readInputs(repo repository, ledger string) (inputs, error) {
 
 	in := inputs{
 		rigs: map[string]string{}, pages: map[string]string{}, tests: map[string]string{}, support: map[string]string{},
-		imports: readImports(repo, files),
+		imports: readImports(repo, files), isReadByHelpers: map[string]bool{},
 	}
 	programs, isInProgram := map[string]string{}, in.imports.linkedByPrograms()
+	var helpers strings.Builder
 	for _, file := range files {
 		content, err := readInput(filepath.Join(string(repo), file))
 		if errors.Is(err, fs.ErrNotExist) {
@@ -148,10 +150,13 @@ func readInputs(repo repository, ledger string) (inputs, error) {
 			programs[file] = digest(content)
 		}
 		if strings.HasPrefix(file, "e2e/lib/") && path.Ext(file) == ".go" {
-			in.helpers += content
+			helpers.WriteString(content)
 		}
 	}
 
+	for page := range in.pages {
+		in.isReadByHelpers[page] = mayName(helpers.String(), page)
+	}
 	in.programs = digestOf(programs, func(string) bool { return true })
 	return in, nil
 }
