@@ -33,6 +33,8 @@ type rig struct {
 func newRig(t *testing.T, source, target string) *rig {
 	t.Helper()
 	req, d := newRequest(t, target), newDriver(t)
+	// Parallel tests share one libvirtd, and a driver takes each guest with the name of its node for its own.
+	req.Node = "n-" + shortHash(req.Cluster)
 	failOn(t, d.Configure(t.Context(), req))
 	a, err := d.Resolve(t.Context(), sdk.Artifact{Source: source})
 	failOn(t, err)
