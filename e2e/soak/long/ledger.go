@@ -28,6 +28,9 @@ type ledger struct {
 	path string
 	keys map[string]string // of the inputs that each job has now
 
+	opened  time.Time // the beginning of this sitting
+	earlier int       // the seconds of the sittings before it
+
 	Jobs    map[string]entry `json:"jobs"`
 	Seconds int              `json:"seconds"` // of all sittings
 }
@@ -45,10 +48,11 @@ func openLedger(path string, keys map[string]string) (*ledger, error) {
 		return nil, err
 	}
 
-	l := &ledger{path: path, keys: keys, Jobs: map[string]entry{}}
+	l := &ledger{path: path, keys: keys, opened: time.Now(), Jobs: map[string]entry{}}
 	if err := durable.ReadJSON(path, l); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("reading %s: %w; remove it to begin again", path, err)
 	}
+	l.earlier = l.Seconds
 	return l, nil
 }
 
@@ -63,11 +67,12 @@ func (l *ledger) record(j job, r result) error {
 	}
 
 	l.Jobs[j.String()] = e
-	return durable.WriteJSON(l.path, l)
+	return l.save()
 }
 
-func (l *ledger) recordSitting(took time.Duration) error {
-	l.Seconds += int(took.Seconds())
+// save writes the ledger, with the time that this sitting has taken so far.
+func (l *ledger) save() error {
+	l.Seconds = l.earlier + int(time.Since(l.opened).Seconds())
 	return durable.WriteJSON(l.path, l)
 }
 

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/instarhq/instar/e2e/soak/catalog"
@@ -92,21 +93,32 @@ func TestAPassWithTheRaceDetectorCountsApart(t *testing.T) {
 }
 
 func TestCostsNameTheDearestFirst(t *testing.T) {
-	l, err := openLedger(filepath.Join(t.TempDir(), "ledger"), nil)
-	failOn(t, err)
-	failOn(t, l.record(steps[0], result{took: time.Hour, processor: time.Second}))
-	failOn(t, l.record(steps[1], result{err: errors.New("exit status 1")}))
-	failOn(t, l.record(steps[1], result{took: time.Minute, processor: time.Minute}))
-	failOn(t, l.recordSitting(time.Hour))
-	failOn(t, l.recordSitting(time.Minute))
+	path := filepath.Join(t.TempDir(), "ledger")
 
+	// Each sitting is killed after its last job, and its time still counts.
+	sit := func(j job, attempts ...result) {
+		synctest.Test(t, func(t *testing.T) {
+			l, err := openLedger(path, nil)
+			failOn(t, err)
+			for _, r := range attempts {
+				time.Sleep(r.took)
+				failOn(t, l.record(j, r))
+			}
+		})
+	}
+	sit(steps[0], result{took: time.Hour, processor: time.Second})
+	sit(steps[1], result{took: time.Second, err: errors.New("exit status 1")},
+		result{took: time.Minute, processor: time.Minute})
+
+	l, err := openLedger(path, nil)
+	failOn(t, err)
 	var printed strings.Builder
 	l.printCosts(&printed, steps[:2])
 	const want = `processor      time  the dearest jobs
      60 s      60 s  plugins/kubernetes
       1 s    3600 s  plugins/ec2
      61 s    3660 s  all that have passed
-All sittings of this ledger took 1h1m0s. Failed attempts: 1.
+All sittings of this ledger took 1h1m1s. Failed attempts: 1.
 `
 	if printed.String() != want {
 		t.Errorf("got\n%swant\n%s", &printed, want)

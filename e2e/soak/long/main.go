@@ -136,7 +136,7 @@ func runOwed(ctx context.Context, o options, folders []string, s *scheduler) err
 		return err
 	}
 
-	if err := past.recordSitting(time.Since(s.began)); err != nil {
+	if err := past.save(); err != nil {
 		return err
 	}
 	if !o.byChanges && len(o.parts) == 0 {
