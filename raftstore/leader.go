@@ -76,7 +76,7 @@ func (s *Store) followLeadership(notices <-chan bool) {
 // takeOver makes a leader ready, after it has applied everything that the previous leader has committed.
 func (s *Store) takeOver(term context.Context) {
 	for term.Err() == nil {
-		err := s.raft.Barrier(0).Error()
+		err := s.awaitRaft(s.raft.Barrier(0))
 		if err == nil && s.machine.Identity().ID == "" {
 			err = s.begin()
 		}
@@ -107,7 +107,7 @@ func (s *Store) begin() error {
 		return err
 	}
 	future := s.raft.Apply(command, 0)
-	if err := future.Error(); err != nil {
+	if err := s.awaitRaft(future); err != nil {
 		return err
 	}
 	return future.Response().(response).err

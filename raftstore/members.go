@@ -210,7 +210,7 @@ func (s *Store) change(
 	}
 	future := begin(s.machine.Position().ConfigIndex, timeout)
 	ended := make(chan error, 1)
-	go func() { ended <- future.Error() }()
+	go func() { ended <- s.awaitRaft(future) }()
 	var err error
 	select {
 	case err = <-ended:

@@ -112,7 +112,7 @@ func (s *Store) awaitGroup() []*proposal {
 
 // answer waits for a group, and passes the results to its proposals.
 func (s *Store) answer(group []*proposal, future raft.ApplyFuture) {
-	err := future.Error()
+	err := s.awaitRaft(future)
 	var outcomes []fsm.Outcome
 	if err == nil {
 		r := future.Response().(response)

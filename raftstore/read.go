@@ -202,7 +202,7 @@ func (s *Store) readIndexHere(ctx context.Context) (uint64, error) {
 // barrier commits an empty entry. Its commit proves that no other leader had started when it was proposed. Heartbeats
 // do not prove that, because VerifyLeader accepts responses to earlier ones.
 func (s *Store) barrier() (uint64, error) {
-	err := s.raft.Barrier(0).Error()
+	err := s.awaitRaft(s.raft.Barrier(0))
 	switch {
 	case err == nil:
 		return s.Seq(), nil

@@ -47,7 +47,8 @@ type Store struct {
 
 	raftMu      sync.Mutex // between start and shutdownRaft
 	raftStopped bool
-	endRaft     func() error // shuts Raft down once; each call returns when its goroutines have ended
+	endRaft     func() error  // shuts Raft down once; each call returns when its goroutines have ended
+	raftEnded   chan struct{} // closed after that
 
 	failOnce sync.Once
 	failed   chan error // receives one error and is closed
@@ -86,10 +87,12 @@ func Open(ctx context.Context, config Config) (*Store, error) {
 func newStore(config Config) *Store {
 	s := &Store{config: config, failed: make(chan error, 1), queue: newQueue(config.Now, config.Node)}
 	s.leader.init()
+	s.raftEnded = make(chan struct{})
 
 	// Only the first shutdown of Raft waits for its goroutines. After a failure, Close is the second caller, and must not
 	// close the files under them.
 	s.endRaft = sync.OnceValue(func() error {
+		defer close(s.raftEnded)
 		future := s.raft.Shutdown()
 		err := closeTransport(s.transport) // ends requests to unreachable nodes, for which Raft waits
 		return errors.Join(err, future.Error())
@@ -304,6 +307,20 @@ func (s *Store) shutdownRaft() error {
 		return err
 	case <-time.After(shutdownPatience):
 		return core.Errorf(core.CodeTimeout, "raft has not ended after %s: a disk may hang", shutdownPatience)
+	}
+}
+
+// awaitRaft waits for Raft's answer to a request. Raft never answers the entries that are committed but not yet applied
+// when it shuts down, so the wait also ends with Raft.
+func (s *Store) awaitRaft(future raft.Future) error {
+	answered := make(chan error, 1)
+	go func() { answered <- future.Error() }()
+
+	select {
+	case err := <-answered:
+		return err
+	case <-s.raftEnded:
+		return raft.ErrRaftShutdown
 	}
 }
 

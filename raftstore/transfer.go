@@ -149,7 +149,7 @@ func (s *Store) awaitEnd(term context.Context, changed <-chan struct{}) {
 func (s *Store) watchTransfer() {
 	deadline := time.Now().Add(transferStuck)
 	for {
-		err := s.raft.Barrier(0).Error()
+		err := s.awaitRaft(s.raft.Barrier(0))
 		if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 			return
 		}
