@@ -38,9 +38,12 @@ func (c counts) record(at place, pid int, row socket.Server) {
 
 // countOf returns the counters of a server at which some requests have ended.
 func countOf(row socket.Server, ended uint64) layout.Count {
-	count := layout.Count{Requests: ended, Errors: row.Errors, Served: row.Served, Declined: row.Declined}
+	// HAProxy 2.6 counts a reset by the server as two errors. But no server fails more requests than it has had.
+	failed := min(row.Errors, row.Total)
+
+	count := layout.Count{Requests: ended, Errors: failed, Served: row.Served, Declined: row.Declined}
 	if row.IsTCP { // HAProxy does not count which connections had an answer
-		count.Served = row.Total - min(row.Total, row.Errors)
+		count.Served = row.Total - failed
 	}
 	return count
 }

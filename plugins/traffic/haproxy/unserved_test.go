@@ -1,6 +1,8 @@
 package haproxy_test
 
 import (
+	"errors"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"sync"
@@ -19,6 +21,16 @@ func TestOwnFailuresAreCounted(t *testing.T) {
 		panic(http.ErrAbortHandler)
 	}))
 	defer crashes.Close()
+	resets := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		conn, _, err := http.NewResponseController(w).Hijack()
+		if err == nil {
+			err = errors.Join(conn.(*net.TCPConn).SetLinger(0), conn.Close())
+		}
+		if err != nil {
+			t.Error(err)
+		}
+	}))
+	defer resets.Close()
 
 	const requests = 3
 	for name, c := range map[string]struct {
@@ -30,6 +42,7 @@ func TestOwnFailuresAreCounted(t *testing.T) {
 		"filtered":    {func(r *sdk.Route) { r.Filters = &sdk.Filters{Compress: true} }, requests, 0},
 		"maintenance": {func(r *sdk.Route) { r.Filters = &sdk.Filters{Maintenance: true} }, 0, 0},
 		"crash":       {func(r *sdk.Route) { r.Pools[0] = pool(1, 1, crashes.Listener.Addr().String()) }, 0, requests},
+		"reset":       {func(r *sdk.Route) { r.Pools[0] = pool(1, 1, resets.Listener.Addr().String()) }, 0, requests},
 	} {
 		r := next(b.route(name), pool(1, 1))
 		c.change(&r)
