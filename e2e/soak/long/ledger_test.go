@@ -101,7 +101,7 @@ func TestCostsNameTheDearestFirst(t *testing.T) {
 			l, err := openLedger(path, nil)
 			failOn(t, err)
 			for _, r := range attempts {
-				time.Sleep(r.took)
+				synctest.Sleep(r.took)
 				failOn(t, l.record(j, r))
 			}
 		})
