@@ -68,6 +68,9 @@ func (m Move) Target(r state.Reader) (string, *core.Error) {
 		if m.To != "" {
 			where = fmt.Sprintf("node %s cannot run service %s", m.To, failed.service)
 		}
+		if m.To == "" && len(targets) == 0 { // placement would blame a missing driver, but it has seen no node
+			failed.why = "no further node has a compute target"
+		}
 		if member, _ := state.Members.Get(r, m.To); member.Drain != nil { // no hint, because statuses quote the message
 			failed.why += "; `instar node drain -undo " + m.To + "` ends that"
 		}

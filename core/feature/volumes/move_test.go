@@ -184,3 +184,14 @@ func TestCancelledMoveFreesItsInstance(t *testing.T) {
 		}
 	}
 }
+
+// The other nodes have the driver, so the advice to add it would mislead.
+func TestNoFurtherNodeIsNoMissingDriver(t *testing.T) {
+	f := withDatabase(t, func(*core.Spec, map[string]*core.Node) {})
+	f.write(t, func(tx *state.Tx) {
+		_, err := planning.Move{Service: "shop", From: "n1", Except: []string{"n2", "n3"}}.Target(tx)
+		if err == nil || !strings.HasSuffix(err.Message, "no further node has a compute target") {
+			t.Errorf("got %v", err)
+		}
+	})
+}

@@ -118,7 +118,7 @@ func (t *target) rollbackHint(installed string) string {
 		return ""
 	}
 	if t.isPinned() {
-		return ". To roll back, restore the previous driver block with `instar cluster configure`"
+		return ". To roll back, restore the previous driver block with `instar cluster configure DIR`"
 	}
 	return fmt.Sprintf(". To roll back, run on the node: instar driver install -upgrade -data-dir %s -dir %s %s",
 		filepath.Dir(t.host.cfg.LockFile), filepath.Dir(installed), kept.path)

@@ -81,7 +81,7 @@ type session struct {
 func action(u *ui.UI, do func(*session, context.Context) error) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		if c.NArg() == 0 && !c.Bool("undo") && c.Command.Name != "upgrade" {
-			return ui.Usage("expected %s", c.Command.ArgsUsage)
+			return ui.Usage("expected %s", c.Command.ArgsUsage).WithHint("`%s -h` has an example", c.Command.HelpName)
 		}
 		if c.Duration("timeout") <= 0 {
 			return ui.Usage("-timeout must be more than 0")
