@@ -69,11 +69,11 @@ func (s *store) read(ctx context.Context) {
 	slices.SortFunc(parts, func(a, b part) int { return a.Time.Compare(b.Time) })
 
 	s.files, s.indexes, s.backups = files, nil, nil
-	data := map[string]string{} // by backup: the id of the part of db
+	data := map[string][]string{} // by backup: the ids of the parts of db
 	for _, p := range parts {
 		switch {
 		case slices.Contains(p.Tags, "service="+db):
-			data[p.backup()] = p.ID
+			data[p.backup()] = append(data[p.backup()], p.ID)
 		case slices.Contains(p.Tags, "index"):
 			s.indexes = append(s.indexes, p.ID)
 			s.addBackup(ctx, p.backup(), data[p.backup()])
@@ -81,19 +81,24 @@ func (s *store) read(ctx context.Context) {
 	}
 }
 
-func (s *store) addBackup(ctx context.Context, name, id string) {
-	if id == "" {
+// addBackup looks for the writes in each part. There are several if a failover has left an unused volume on its node.
+func (s *store) addBackup(ctx context.Context, name string, ids []string) {
+	for _, id := range ids {
+		if _, isKnown := s.writes[id]; !isKnown {
+			text, err := s.restic(ctx, "dump", id, "/data/numbers")
+			if err != nil {
+				continue
+			}
+			s.writes[id] = strings.Fields(string(text))
+		}
+
+		s.backups = append(s.backups, place{kind: inBackup, name: name, writes: s.writes[id]})
 		return
 	}
-	if _, isKnown := s.writes[id]; !isKnown {
-		text, err := s.restic(ctx, "dump", id, "/data/numbers")
-		if err != nil {
-			s.files = nil // the next reading tries again
-			return
-		}
-		s.writes[id] = strings.Fields(string(text))
+
+	if len(ids) > 0 {
+		s.files = nil // the next reading tries again
 	}
-	s.backups = append(s.backups, place{kind: inBackup, name: name, writes: s.writes[id]})
 }
 
 // breakStore makes "all" of the store unreadable, or only the "index" of its oldest backup.
