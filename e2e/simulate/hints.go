@@ -36,6 +36,7 @@ type hint struct {
 	Step
 	isQuoted       bool // otherwise it may be a sentence about instar
 	hasPlaceholder bool
+	wasCalm        bool // when it was given; otherwise its cause may have ended before it is typed
 	from           Step
 }
 
@@ -98,6 +99,7 @@ func (p *player) readHints(ctx context.Context, from Step, output result) error 
 				return err
 			}
 		default:
+			h.wasCalm = p.isCalm()
 			p.offered = append(p.offered, h)
 		}
 	}
@@ -153,7 +155,7 @@ func (p *player) typeHints(ctx context.Context) error {
 func (p *player) typeOffered(ctx context.Context) (refusal, _ error) {
 	offered := p.offered
 	p.offered = nil
-	mustWork := len(offered) > 0 && p.isCalm() && !p.hasFlappingNode(ctx)
+	mustWork := len(offered) > 0 && offered[0].wasCalm && p.isCalm() && !p.hasFlappingNode(ctx)
 	for _, h := range offered {
 		if !p.isAdvisable(ctx, h.Step) {
 			p.say(h.Step, "a hint whose condition does not hold")
