@@ -132,6 +132,9 @@ func (p *player) followStatus(ctx context.Context, order string) error {
 		}
 		advice := slices.DeleteFunc(p.adviceIn(ctx, problems), func(s Step) bool { return accepted[s.String()] })
 		if len(advice) == 0 {
+			if err := p.followClockAdvice(ctx, &status); err != nil {
+				return err
+			}
 			continue
 		}
 

@@ -52,6 +52,19 @@ func (w *world) setClocks(ctx context.Context, name string, offset time.Duration
 	return w.heal(ctx, "")
 }
 
+// followClockAdvice corrects the clocks if the status asks for it. That advice is no command of instar, but other
+// advice can depend on it: to a node whose clock is far ahead, the failures of a service look too old to be named.
+func (p *player) followClockAdvice(ctx context.Context, status *core.Status) error {
+	if !namesClock(status) {
+		return nil
+	}
+	return p.clockRight(ctx, "")
+}
+
+func namesClock(status *core.Status) bool {
+	return slices.ContainsFunc(status.Risks, func(r core.Risk) bool { return r.Code == core.ProblemClock })
+}
+
 // realTime returns the time of this machine for a date of a node.
 func realTime(date time.Time) time.Time {
 	if time.Until(date) > wrongBy/2 {
@@ -77,7 +90,7 @@ func (p *player) judgeClock(ctx context.Context) error {
 	}
 
 	meta := record.Txn.Meta
-	isNamed := slices.ContainsFunc(status.Risks, func(r core.Risk) bool { return r.Code == core.ProblemClock })
+	isNamed := namesClock(&status)
 	switch {
 	case meta.When().Before(began) || meta.When().After(time.Now()):
 		return violated("clock", "a record of %s says that it is of %s", began, meta.When())
