@@ -165,8 +165,10 @@ func restores(c *claim) {
 		}
 	}
 
-	// A backup or snapshot that was made on a hint has no name in the history, so it may be of any moment.
-	if data.saved[from] == nil {
+	// A backup or snapshot that was made on a hint has no name in the history, so it may be of any moment. An unknown
+	// snapshot may also have only an unused volume, and then the writes stay as they are.
+	isUnknownSnapshot := from == newestBackup && c.Words[0] == "volume"
+	if isUnknownSnapshot || data.saved[from] == nil {
 		c.replaces(data, data.ever)
 		return
 	}
