@@ -155,7 +155,8 @@ func (p *player) typeHints(ctx context.Context) error {
 func (p *player) typeOffered(ctx context.Context) (refusal, _ error) {
 	offered := p.offered
 	p.offered = nil
-	mustWork := len(offered) > 0 && offered[0].wasCalm && p.isCalm() && !p.hasFlappingNode(ctx)
+	givenInCalm := len(offered) > 0 && offered[0].wasCalm
+	mustWork := givenInCalm && p.isCalm() && !p.hasFlappingNode(ctx)
 	for _, h := range offered {
 		if !p.isAdvisable(ctx, h.Step) {
 			p.say(h.Step, "a hint whose condition does not hold")
