@@ -46,6 +46,7 @@ func TestAPlaceIsTakenOnlyWhenItIsFree(t *testing.T) {
 
 func TestSubtestsUseTheProcessorOfTheirTest(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
+	t.Setenv("INSTAR_TEST_SCHEDULED", "") // below the runner of make test-repeated, no test would take a place
 	var descend func(t *testing.T, depth int)
 	descend = func(t *testing.T, depth int) {
 		Processor(t)

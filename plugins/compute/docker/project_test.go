@@ -185,8 +185,11 @@ func TestOnlyListedServicesArePrivileged(t *testing.T) {
 	r.refused(spec, "host_namespaces")
 	spec.Service = "watch-node"
 	r.create(spec)
-	if got := r.exec(spec.ID, "cat", fmt.Sprintf("/proc/%d/comm", os.Getpid())); got != "docker.test" {
-		t.Errorf("the instance sees this test as %q", got)
+	nameFile := fmt.Sprintf("/proc/%d/comm", os.Getpid())
+	name, err := os.ReadFile(nameFile)
+	r.succeed(err)
+	if got := r.exec(spec.ID, "cat", nameFile); got != strings.TrimSpace(string(name)) {
+		t.Errorf("the instance sees this test as %q, want %q", got, name)
 	}
 }
 
