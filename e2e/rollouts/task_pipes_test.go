@@ -46,7 +46,8 @@ func TestSessionPassesADumpUnchanged(t *testing.T) {
 		if !bytes.Equal(sent.Sum(nil), got.Sum(nil)) {
 			t.Errorf("through %s, the bytes have changed", where)
 		}
-		if memory := exit.SysUsage().(*syscall.Rusage).Maxrss << 10; memory > size*3/4 {
+		// The race detector needs more memory than that by itself.
+		if memory := exit.SysUsage().(*syscall.Rusage).Maxrss << 10; memory > size*3/4 && !soak.Race() {
 			t.Errorf("through %s, the client has needed %d MiB", where, memory>>20)
 		}
 	}
