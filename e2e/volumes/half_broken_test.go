@@ -1,7 +1,11 @@
 package volumes
 
 import (
+	"bytes"
+	"crypto/rand"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -112,7 +116,7 @@ func leavesAFlappingNode(r *harness.Replicated) {
 	r.At = s.leader
 	began := time.Now()
 	hasLeft := func() bool {
-		return r.AwaitVolume("it exists", func(*core.VolumeView) bool { return true }).Volume.Node != r.Names[s.home]
+		return r.AwaitVolume("it exists", anyVolume).Volume.Node != r.Names[s.home]
 	}
 	for round := 0; !hasLeft(); round++ {
 		if round == 6 {
@@ -161,6 +165,33 @@ func TestBrokenLinkLosesNothing(t *testing.T) {
 		"with loss":   blamesNoFirewall,
 	})
 }
+
+// A link begins to drop large packets in the middle of a round. The kernel alone would repeat them for a quarter of an
+// hour, because the small packets of both ends still arrive.
+func TestRoundOutlastsASmallMTU(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	harness.SideBySide(t, map[string]func(*harness.Replicated){"by rsync": func(r *harness.Replicated) {
+		s := newTroubled(r)
+		r.At = s.leader
+		const size = 16 << 20
+		harness.FailOn(r.T, r.Hosts.DropLargeAfter(r.Ctx, s.home+1, 1000, size/4))
+
+		large := make([]byte, size)
+		rand.Read(large)
+		dir := r.Volumes(s.home, fmt.Sprintf("db/data/%d", r.AwaitVolume("it exists", anyVolume).Volume.Number))
+		harness.FailOn(r.T, os.WriteFile(filepath.Join(dir, "large"), large, 0o600))
+		awaitCause(r, core.ProblemLink, "")
+
+		_, holder := r.AwaitCopies()
+		copied, err := os.ReadFile(filepath.Join(wholeCopy(r, holder), "large"))
+		if err != nil || !bytes.Equal(copied, large) {
+			r.T.Errorf("the copy has %d bytes that differ from the volume: %v", len(copied), err)
+		}
+	}})
+}
+
+func anyVolume(*core.VolumeView) bool { return true }
 
 func outlastsLink(cause string, fault func(*troubled) error) func(*harness.Replicated) {
 	return func(r *harness.Replicated) {

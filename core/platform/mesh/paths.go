@@ -12,6 +12,9 @@ import (
 const (
 	// stallEvery is how often the mesh looks for connections whose data is not acknowledged.
 	stallEvery = 500 * time.Millisecond
+	// mostTimeouts in a row end a connection; they take at least 25 s. That matters for copies of volumes, which have no
+	// shorter limit. If a link drops only large packets, the keep-alives arrive, and the kernel tries for 15 minutes.
+	mostTimeouts = 7
 	// refusalPause is the least time between two searches for a path to a node that refuses connections. Usually its
 	// instard is only stopped.
 	refusalPause = 5 * time.Second
@@ -111,8 +114,10 @@ func (m *Mesh) watchStalls() {
 		conns := m.allConns()
 		m.mu.Unlock()
 		for _, c := range conns {
-			switch {
-			case c.incoming || !isStalled(socketOf(c)):
+			switch timeouts := timeoutsOf(socketOf(c)); {
+			case timeouts >= mostTimeouts:
+				c.abort() // its user dials again, and so finds a path that works
+			case c.incoming || timeouts == 0:
 			case c.path == m.pathTo(c.Peer.Node):
 				m.suspect(c.Peer.Node, 0)
 			case c.state.NegotiatedProtocol != Volume: // a move outlasts a lost packet

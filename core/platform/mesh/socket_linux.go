@@ -26,7 +26,7 @@ func detectDeadPeer(c net.Conn) {
 }
 
 // allowBusyPeer lets the peer of a copy of volumes stop reading, as rsync does while it works on a large file. The
-// kernel counts a full window as unacknowledged data. The leader ends a move whose node is dead.
+// kernel counts a full window as unacknowledged data. watchStalls ends the connection if its data does not arrive.
 func allowBusyPeer(c net.Conn, protocol string) {
 	if tcp, ok := c.(*net.TCPConn); ok && protocol == Volume {
 		limitUnacknowledged(tcp, 0)
@@ -60,21 +60,22 @@ func newDialer(p path) *net.Dialer {
 	}}
 }
 
-// isStalled reports whether the kernel has sent data again after a timeout, and still has no acknowledgement. A peer
-// that is only busy does not cause that, because its kernel acknowledges.
-func isStalled(c net.Conn) (stalled bool) {
+// timeoutsOf returns how often in a row the kernel has sent data again after a timeout, without an acknowledgement. A
+// peer that is only busy does not cause that, because its kernel acknowledges.
+func timeoutsOf(c net.Conn) (timeouts int) {
 	tcp, ok := c.(*net.TCPConn)
 	if !ok {
-		return false
+		return 0
 	}
 	raw, err := tcp.SyscallConn()
 	if err != nil {
-		return false
+		return 0
 	}
 
 	_ = raw.Control(func(fd uintptr) { // fails only on a closed connection
-		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
-		stalled = err == nil && info.Retransmits > 0
+		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+			timeouts = int(info.Retransmits)
+		}
 	})
-	return stalled
+	return timeouts
 }

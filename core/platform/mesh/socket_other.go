@@ -22,5 +22,5 @@ func allowBusyPeer(net.Conn, string) {}
 // newDialer returns the same dialer for all paths: only Linux has narrow ones.
 func newDialer(path) *net.Dialer { return &net.Dialer{} }
 
-// isStalled reports false: only Linux tells of data without an acknowledgement.
-func isStalled(net.Conn) bool { return false }
+// timeoutsOf returns 0: only Linux tells of data without an acknowledgement.
+func timeoutsOf(net.Conn) int { return 0 }

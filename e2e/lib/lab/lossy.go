@@ -8,7 +8,18 @@ import (
 // DropLarge drops the packets between a host and the other hosts that have more bytes than size. The sender is not
 // told, as on a link with a wrong MTU. Heal ends it.
 func (l *Lab) DropLarge(ctx context.Context, i, size int) error {
-	return l.dropAround(ctx, i, fmt.Sprintf("meta length > %d", size))
+	return l.DropLargeAfter(ctx, i, size, 0)
+}
+
+// DropLargeAfter is DropLarge, but each direction of a link first passes some bytes in large packets.
+func (l *Lab) DropLargeAfter(ctx context.Context, i, size, passed int) error {
+	// A virtual card passes a burst of small segments as one large packet, which no wire does.
+	for host := 1; host <= l.hosts; host++ {
+		if err := ip(ctx, "-n", l.namespace(host), "link", "set", "eth0", "gso_max_segs", "1"); err != nil {
+			return err
+		}
+	}
+	return l.dropAround(ctx, i, fmt.Sprintf("meta length > %d quota over %d bytes", size, passed))
 }
 
 // DropShare drops a share of the packets between a host and the other hosts, in each direction. Heal ends it.
