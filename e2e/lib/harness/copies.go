@@ -17,6 +17,7 @@ import (
 	"github.com/instarhq/instar/e2e/lib/lab"
 	"github.com/instarhq/instar/e2e/lib/need"
 	"github.com/instarhq/instar/e2e/lib/node"
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk/kit/retry"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
@@ -44,9 +45,16 @@ func SideBySide(t *testing.T, tests map[string]func(*Replicated), changes ...fun
 	need.Processor(t)
 	bin := t.TempDir()
 	FailOn(t, node.BuildPackage(t.Context(), Built.Repository, "./e2e/apps/ledger", bin+"/"))
+
+	places := make(chan struct{}, len(tests))
+	if soak.Race() { // with the race detector, even a cluster that waits is too dear for that
+		places = make(chan struct{}, 2)
+	}
 	var group sync.WaitGroup
 	for name, test := range tests {
+		places <- struct{}{}
 		group.Go(func() {
+			defer func() { <-places }()
 			t.Run(name, func(t *testing.T) {
 				m, ctx := NewMembersBy(t, Built.Bin, (*lab.Lab).Enter, func(o *node.ClusterOptions) {
 					o.Member, o.NodeConfig = `node_grace = "30s"`, nil

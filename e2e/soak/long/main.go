@@ -103,6 +103,7 @@ func runOwed(ctx context.Context, o options, folders []string, s *scheduler) err
 	}
 	if o.isRaced {
 		all = withRaceDetector(all)
+		s.places = runtime.NumCPU() // with the detector, a test that waits needs much of a processor
 	}
 	all, err = ofParts(all, o.parts)
 	if err != nil {
