@@ -128,12 +128,12 @@ func prepare(dir string) error {
 // patience is the time limit for a cluster to become ready.
 const patience = time.Minute
 
-// awaitReady waits until a cluster has a leader and all nodes follow.
+// awaitReady waits until a cluster has a leader that accepts writes, and all nodes follow.
 func awaitReady(ctx context.Context, c Cluster) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	for {
-		if _, err := c.Leader(ctx); err == nil && c.Level(ctx) {
+		if acceptsWrites(ctx, c) && c.Level(ctx) {
 			return nil
 		}
 		select {
@@ -142,6 +142,20 @@ func awaitReady(ctx context.Context, c Cluster) error {
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
+}
+
+// acceptsWrites tries a write. To be elected is not enough: a new leader of instar first compares its log with those of
+// its voters, and the load, unlike a daemon, does not repeat a refused write.
+func acceptsWrites(ctx context.Context, c Cluster) bool {
+	leader, err := c.Leader(ctx)
+	if err != nil {
+		return false
+	}
+	w, err := c.Writer(ctx, leader)
+	if err != nil {
+		return false
+	}
+	return errors.Join(w.Write(ctx, "ready"), w.Close()) == nil
 }
 
 // AwaitLevel waits until all nodes are up to date.
