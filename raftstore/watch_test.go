@@ -126,7 +126,11 @@ func TestDivergedLeaderStops(t *testing.T) {
 		waittest.Until(t, "all have caught up", func() bool { return n.Seq() == 1 })
 	}
 	diverge(t, bad)
-	c.write(bad, "second") // this leader skips it, and the others do not
+	// This leader skips the next entry, and the others do not. After an election it may stop before it has answered.
+	waittest.Until(t, "the write is committed, or the leader has stopped", func() bool {
+		_, err := bad.Propose(bad.stopping, writeTxn("second", "x"))
+		return err == nil || bad.stopping.Err() != nil
+	})
 	stopsAsDiverged(t, bad)
 	delete(c.running, bad.Node())
 	c.write(c.leader(), "others go on")
