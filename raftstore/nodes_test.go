@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"testing"
@@ -149,18 +150,27 @@ func (c *nodes) follower() (follower *node) {
 
 func (c *nodes) write(n *node, id string) core.Receipt {
 	c.t.Helper()
-	var receipt core.Receipt
-	waittest.Until(c.t, "the write "+id+" is committed", func() bool {
-		ctx, cancel := context.WithTimeout(c.t.Context(), 5*time.Second)
-		defer cancel()
-		var err error
-		receipt, err = n.Propose(ctx, writeTxn(id, "x"))
-		if err != nil && !core.Retryable(err) {
-			c.t.Fatal(err)
-		}
-		return err == nil
-	})
+	receipt, err := proposeUntilDecided(c.t.Context(), n.Store, writeTxn(id, "x"))
+	if err != nil {
+		c.t.Fatal(err)
+	}
 	return receipt
+}
+
+// proposeUntilDecided repeats a write as a daemon does, because any pause of the machine can cause an election.
+func proposeUntilDecided(ctx context.Context, s *Store, txn core.Txn) (core.Receipt, error) {
+	var receipt core.Receipt
+	var refusal error
+	undecided := waittest.Poll(ctx, waittest.Limit, "the answer to "+txn.Meta.RequestID, func() error {
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
+		receipt, refusal = s.Propose(ctx, txn)
+		if refusal != nil && core.Retryable(refusal) {
+			return refusal
+		}
+		return nil
+	})
+	return receipt, cmp.Or(undecided, refusal)
 }
 
 // agree waits until all nodes have reached the leader's position, and checks that their roots are the same.

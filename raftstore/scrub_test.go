@@ -43,10 +43,11 @@ func openLikeOld(t *testing.T) *Store {
 // writeHistory writes "current value" in record 1, "former value" in record 2, and then further records.
 func writeHistory(t *testing.T, s *Store, further int) {
 	t.Helper()
+	var requests atomic.Int64
 	set := func(id, value string) {
 		op := core.Op{Kind: core.KindService, ID: id, Value: []byte(value), IfSeq: core.AnySeq}
-		txn := core.Txn{Meta: core.Meta{Principal: "p", Verb: "v"}, Ops: []core.Op{op}}
-		if _, err := s.Propose(t.Context(), txn); err != nil {
+		meta := core.Meta{Principal: "p", Verb: "v", RequestID: fmt.Sprint("history-", requests.Add(1))}
+		if _, err := proposeUntilDecided(t.Context(), s, core.Txn{Meta: meta, Ops: []core.Op{op}}); err != nil {
 			t.Error(err)
 		}
 	}

@@ -21,7 +21,7 @@ func TestForwarding(t *testing.T) {
 			all.Go(func() {
 				for i := range 25 {
 					id := fmt.Sprintf("%s-%d-%d", n.Node(), w, i)
-					receipt, err := n.Propose(t.Context(), writeTxn(id, "x"))
+					receipt, err := proposeUntilDecided(t.Context(), n.Store, writeTxn(id, "x"))
 					if err != nil {
 						t.Error(err)
 						return
@@ -38,7 +38,7 @@ func TestForwarding(t *testing.T) {
 		t.Errorf("%d records", head.Size)
 	}
 	follower := c.follower()
-	_, err := follower.Propose(t.Context(), core.Txn{
+	_, err := proposeUntilDecided(t.Context(), follower.Store, core.Txn{
 		Meta: core.Meta{Principal: "p", Verb: "v"},
 		Ops:  []core.Op{{Kind: core.KindService, ID: "first", Value: []byte(`"y"`)}},
 	})
@@ -46,7 +46,7 @@ func TestForwarding(t *testing.T) {
 	if !ok || e.Code != core.CodeConflict || e.Object != "service/first" {
 		t.Errorf("a conflict came back as %v", err)
 	}
-	again, err := follower.Propose(t.Context(), writeTxn("first", "x"))
+	again, err := proposeUntilDecided(t.Context(), follower.Store, writeTxn("first", "x"))
 	if err != nil || !again.Replayed || again.Seq != 1 {
 		t.Errorf("a repeated request: %+v, %v", again, err)
 	}
