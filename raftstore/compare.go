@@ -25,6 +25,7 @@ type comparisons struct {
 	agreed   atomic.Uint64 // the Raft term in which the leader had this node's history; 0: none
 	cut      atomic.Uint64 // the Raft term whose leader has tried to replace applied entries; 0: none
 	settling sync.Mutex
+	tied     tie // the last one; guarded by settling
 }
 
 // suspect makes this node compare its log again, and before the next linearizable read.

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -21,6 +22,9 @@ import (
 
 // forkFile marks a store that has another history than its cluster. It has a core.Fork.
 const forkFile = "forked.json"
+
+// tiePatience is how long a tie waits for a voter that is behind. The node renews no lease meanwhile.
+const tiePatience = 30 * time.Second
 
 // listedRecords limits core.Fork.Lost.
 const listedRecords = 200
@@ -72,7 +76,7 @@ func (s *Store) settle(other forward.Peer, origin string) {
 		own = head.Root
 	}
 
-	votes := s.collectRoots(common + 1)
+	votes, late := s.collectRoots(common + 1)
 	follows := s.Leader() == other.Node
 	if s.isVoter() {
 		votes[own]++
@@ -81,15 +85,39 @@ func (s *Store) settle(other forward.Peer, origin string) {
 	// The logs of a follower and its leader can have the same records, and still differ in Raft's other entries.
 	mustStop := follows && own == core.Hash{}
 	for root, count := range votes {
+		if root == own {
+			continue
+		}
+
 		losesTie := count == votes[own] && follows
-		isOutvoted := count > votes[own] || losesTie
-		if root != own && isOutvoted {
+		if losesTie && root != (core.Hash{}) { // a leader without the record sends it to nobody
+			losesTie = !s.awaitsVote(late, common+1)
+		}
+		if count > votes[own] || losesTie {
 			mustStop = true
 		}
 	}
 	if mustStop && s.Origin() == origin {
 		s.stopForked(common)
 	}
+}
+
+// tie is an equal number of votes about a record.
+type tie struct {
+	seq   uint64
+	since time.Time
+}
+
+// awaitsVote reports whether a later comparison shall decide a tie, because a voter answers that is about to get the
+// record. If that voter took this node's side afterwards, the leader would stop too, and the quorum would be lost.
+func (s *Store) awaitsVote(late []forward.Peer, seq uint64) bool {
+	if s.history.tied.seq != seq {
+		s.history.tied = tie{seq, time.Now()}
+	}
+	return time.Since(s.history.tied.since) < tiePatience && slices.ContainsFunc(late, func(voter forward.Peer) bool {
+		_, err := s.progressOf(voter)
+		return err == nil
+	})
 }
 
 func (s *Store) isVoter() bool {
@@ -99,16 +127,19 @@ func (s *Store) isVoter() bool {
 	})
 }
 
-// collectRoots counts the roots of the other voters at a size. A leader with a shorter log has the zero root.
-func (s *Store) collectRoots(size uint64) map[core.Hash]int {
-	votes := map[core.Hash]int{}
+// collectRoots counts the roots of the other voters at a size, and lists those that give none. A leader with a shorter
+// log has the zero root.
+func (s *Store) collectRoots(size uint64) (votes map[core.Hash]int, late []forward.Peer) {
+	votes = map[core.Hash]int{}
 	for _, voter := range s.otherVoters() {
 		root, err := s.rootOf(voter, size)
 		if err == nil || s.leadsWithout(voter, size) {
 			votes[root]++
+		} else {
+			late = append(late, voter)
 		}
 	}
-	return votes
+	return votes, late
 }
 
 func (s *Store) leadsWithout(voter forward.Peer, seq uint64) bool {

@@ -80,6 +80,16 @@ func diverge(t *testing.T, n *node) {
 	}
 }
 
+// writeUnlessStopped writes the record that differs from the one of a diverged node. After an election, that node may
+// stop before there is an answer.
+func writeUnlessStopped(t *testing.T, through, diverged *node) {
+	t.Helper()
+	waittest.Until(t, "the write is committed, or the node has stopped", func() bool {
+		_, err := through.Propose(diverged.stopping, writeTxn("second", "x"))
+		return err == nil || diverged.stopping.Err() != nil
+	})
+}
+
 func stopsAsDiverged(t *testing.T, n *node) {
 	t.Helper()
 	select {
@@ -117,7 +127,8 @@ func TestDivergedFollowerStops(t *testing.T) {
 	}
 }
 
-// TestDivergedLeaderStops: the two other nodes agree, so the leader is wrong.
+// TestDivergedLeaderStops: the two other nodes agree, so the leader is wrong. One of them gets the record late, and
+// until then the other has only as many votes as the leader.
 func TestDivergedLeaderStops(t *testing.T) {
 	c := newNodes(t, 3, comparesOften)
 	c.write(c.leader(), "first")
@@ -125,23 +136,49 @@ func TestDivergedLeaderStops(t *testing.T) {
 	for _, n := range c.running {
 		waittest.Until(t, "all have caught up", func() bool { return n.Seq() == 1 })
 	}
+	c.network.slow(bad.Node(), c.follower().Node(), 150*time.Millisecond)
 	diverge(t, bad)
-	// This leader skips the next entry, and the others do not. After an election it may stop before it has answered.
-	waittest.Until(t, "the write is committed, or the leader has stopped", func() bool {
-		_, err := bad.Propose(bad.stopping, writeTxn("second", "x"))
-		return err == nil || bad.stopping.Err() != nil
-	})
+	writeUnlessStopped(t, bad, bad) // this leader skips it, and the others do not
 	stopsAsDiverged(t, bad)
 	delete(c.running, bad.Node())
+	waittest.Until(t, "another node leads", func() (leads bool) {
+		for _, n := range c.running {
+			if n.stopping.Err() != nil {
+				t.Fatalf("%s has stopped as well", n.Node())
+			}
+			leads = leads || n.IsLeader()
+		}
+		return leads
+	})
 	c.write(c.leader(), "others go on")
 	c.agree()
-	for _, n := range c.running {
-		if n.stopping.Err() != nil {
-			t.Errorf("%s has stopped as well", n.Node())
-		}
-	}
 	_ = bad.listener.Close()
 	if err := bad.Close(); err != nil {
 		t.Error(err)
 	}
+}
+
+// TestATieDoesNotWaitForEver: the third voter answers, but never gets the record. The leader's history continues.
+func TestATieDoesNotWaitForEver(t *testing.T) {
+	c := newNodes(t, 3, comparesOften)
+	c.write(c.leader(), "first")
+	c.agree()
+	leader, bad := c.leader(), c.follower()
+	for _, n := range c.running {
+		if n != leader && n != bad {
+			c.network.cut(leader.Node(), n.Node())
+		}
+	}
+	diverge(t, bad)
+	writeUnlessStopped(t, leader, bad)
+
+	waittest.Until(t, "the node stops after its patience", func() bool {
+		bad.history.settling.Lock()
+		defer bad.history.settling.Unlock()
+		bad.history.tied.since = bad.history.tied.since.Add(-tiePatience)
+		return bad.stopping.Err() != nil
+	})
+	stopsAsDiverged(t, bad)
+	delete(c.running, bad.Node())
+	c.end(bad.Node(), bad)
 }
