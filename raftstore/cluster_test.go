@@ -49,6 +49,17 @@ func newCluster(t *testing.T, tune func(*raft.Config)) *cluster {
 	return c
 }
 
+// newSteadyCluster returns a cluster whose first leader stays, also if the machine pauses for some seconds.
+func newSteadyCluster(t *testing.T) *cluster {
+	t.Helper()
+	const patience = 10 * time.Second
+	c := newCluster(t, func(rc *raft.Config) {
+		rc.HeartbeatTimeout, rc.ElectionTimeout, rc.LeaderLeaseTimeout = patience, patience, patience*9/10
+	})
+	failOn(t, c.stores[0].checkElectionTimer()) // or the first election would wait as long
+	return c
+}
+
 func name(i int) string { return fmt.Sprint("n", i+1) }
 
 func (c *cluster) connect(nodes ...int) {
@@ -100,7 +111,7 @@ func (c *cluster) write(id string, not int) core.Receipt {
 }
 
 func TestClusterAgrees(t *testing.T) {
-	c := newCluster(t, nil)
+	c := newSteadyCluster(t)
 	for i := range 30 {
 		c.write(fmt.Sprint(i), -1)
 	}
@@ -224,7 +235,7 @@ func TestFollowerBehindTheLog(t *testing.T) {
 
 // TestClusterRestore restores a snapshot on the leader. The other nodes get it, too.
 func TestClusterRestore(t *testing.T) {
-	c := newCluster(t, nil)
+	c := newSteadyCluster(t)
 	c.write("first", -1)
 	snapshot, _ := takeSnapshot(t, c.stores[c.leader(-1)])
 	c.write("second", -1)

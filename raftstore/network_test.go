@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/instarhq/instar/raftstore/forward"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 	"github.com/instarhq/instar/sdk/sdktest"
 )
 
@@ -220,10 +221,12 @@ func (n *network) listen(t *testing.T, node string, moved bool) (*layer, net.Lis
 		if !ok || moved {
 			address = sdktest.FreeAddress(t) // no other test gets it while this node is stopped
 		}
-		listener, err := net.Listen("tcp", address)
-		if err != nil {
-			t.Fatal(err)
-		}
+		// A child that another test starts has the node's old listener, until it executes its program.
+		var listener net.Listener
+		waittest.For(t, "the port of "+node+" is free", func() (err error) {
+			listener, err = net.Listen("tcp", address)
+			return err
+		})
 		addresses[node] = listener.Addr().String()
 		return listener
 	}

@@ -146,6 +146,8 @@ func (p *plane) setDeadline(m *member, drain time.Duration) {
 		}
 		m.deadline = nil
 	case m.inRoute:
+	case m.deadline == nil && p.is("each apply extends the drain"):
+		m.deadline = time.AfterFunc(drain+3*time.Second, m.cut) // also after a stall, the next apply comes in time
 	case m.deadline == nil:
 		m.deadline = time.AfterFunc(drain, m.cut)
 	case p.is("each apply extends the drain"):
