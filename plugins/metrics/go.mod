@@ -5,7 +5,7 @@ go 1.27.5
 require (
 	github.com/dustin/go-humanize v1.1.0
 	github.com/hashicorp/go-hclog v1.6.3
-	github.com/instarhq/instar/sdk v0.0.0-20270108181250-be0adbb34c75
+	github.com/instarhq/instar/sdk v0.0.0-20270109202244-b7910497cffb
 	github.com/oklog/ulid/v2 v2.1.2
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.75.0
