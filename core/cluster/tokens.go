@@ -77,7 +77,7 @@ func (c *Cluster) createToken(
 	}
 	now := c.now().UTC()
 	meta = meta.WithVerb(core.VerbJoinTokenCreate)
-	_, err = c.update(ctx, meta, func(tx *state.Tx) error {
+	receipt, err := c.update(ctx, meta, func(tx *state.Tx) error {
 		if _, ok := clusterOf(tx); !ok {
 			return errStandalone()
 		}
@@ -89,6 +89,11 @@ func (c *Cluster) createToken(
 		out.Text, err = token.Join{ID: id, Secret: secret, CA: authority.Digest(), Addresses: c.joinAddresses(tx)}.Text()
 		return err
 	})
+	if err == nil && receipt.Replayed { // then out has a token that was never stored
+		return core.JoinTokenView{}, core.Errorf(core.CodeConflict,
+			"this request has created its join token already, and only the first answer had the secret").
+			WithHint("if that was lost, create another one; the first expires by itself")
+	}
 	return out, err
 }
 

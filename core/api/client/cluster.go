@@ -33,9 +33,15 @@ func (c *Client) ClusterCheck(ctx context.Context) (core.ClusterCheck, error) {
 	return get[core.ClusterCheck](ctx, c, "/v1/cluster/check", nil)
 }
 
-// CreateJoinToken creates a token with which machines can join.
+// CreateJoinToken creates a token with which machines can join. Only the first answer to a request id has the
+// secret. If that answer is lost, and the caller has not chosen the id, it asks for another token.
 func (c *Client) CreateJoinToken(ctx context.Context, w Write, want core.JoinTokenRequest) (core.JoinTokenView, error) {
-	return post[core.JoinTokenView](ctx, c, http.MethodPost, "/v1/cluster/tokens", w, want)
+	const path = "/v1/cluster/tokens"
+	made, err := post[core.JoinTokenView](ctx, c, http.MethodPost, path, w, want)
+	if core.IsConflict(err) && w.RequestID == "" {
+		return post[core.JoinTokenView](ctx, c, http.MethodPost, path, w, want)
+	}
+	return made, err
 }
 
 // JoinTokens lists the join tokens that can be used.
