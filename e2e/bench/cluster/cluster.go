@@ -133,7 +133,7 @@ func awaitReady(ctx context.Context, c Cluster) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	for {
-		if acceptsWrites(ctx, c) && c.Level(ctx) {
+		if c.Level(ctx) && acceptsWrites(ctx, c) { // in this order, because followers apply a write later
 			return nil
 		}
 		select {
