@@ -90,7 +90,7 @@ func (s *Store) settle(other forward.Peer, origin string) {
 		}
 
 		losesTie := count == votes[own] && follows
-		if losesTie && root != (core.Hash{}) { // a leader without the record sends it to nobody
+		if losesTie && root != (core.Hash{}) { // no voter gets a record that the leader lacks
 			losesTie = !s.awaitsVote(late, common+1)
 		}
 		if count > votes[own] || losesTie {
@@ -108,8 +108,8 @@ type tie struct {
 	since time.Time
 }
 
-// awaitsVote reports whether a later comparison shall decide a tie, because a voter answers that is about to get the
-// record. If that voter took this node's side afterwards, the leader would stop too, and the quorum would be lost.
+// awaitsVote reports whether to leave a tie open, because a voter that lacks the record still answers. That voter may
+// soon outvote the leader. If this node had stopped by then, two voters would be gone, and the quorum with them.
 func (s *Store) awaitsVote(late []forward.Peer, seq uint64) bool {
 	if s.history.tied.seq != seq {
 		s.history.tied = tie{seq, time.Now()}
