@@ -89,7 +89,7 @@ proto-released: ## with a release: from now on `buf breaking` guards what is in 
 
 screenshots: ## the pictures of the console in docs/images
 	.ci/setup
-	$(SCRATCH) $(GO) test -count=1 ./e2e/console -run TestScreenshots -images $(CURDIR)/docs/images
+	$(SCRATCH) $(GO) test -count=1 ./e2e/console -run 'Screens|Map' -images $(CURDIR)/docs/images
 
 generate: proto ## all generated files
 	$(GO) generate ./...
