@@ -49,13 +49,16 @@ func newCluster(t *testing.T, tune func(*raft.Config)) *cluster {
 	return c
 }
 
+// steady makes Raft's timeouts longer than a pause of the machine, so that none causes an election.
+func steady(rc *raft.Config) {
+	const patience = 10 * time.Second
+	rc.HeartbeatTimeout, rc.ElectionTimeout, rc.LeaderLeaseTimeout = patience, patience, patience*9/10
+}
+
 // newSteadyCluster returns a cluster whose first leader stays, also if the machine pauses for some seconds.
 func newSteadyCluster(t *testing.T) *cluster {
 	t.Helper()
-	const patience = 10 * time.Second
-	c := newCluster(t, func(rc *raft.Config) {
-		rc.HeartbeatTimeout, rc.ElectionTimeout, rc.LeaderLeaseTimeout = patience, patience, patience*9/10
-	})
+	c := newCluster(t, steady)
 	failOn(t, c.stores[0].checkElectionTimer()) // or the first election would wait as long
 	return c
 }

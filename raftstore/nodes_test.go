@@ -54,6 +54,27 @@ func newNodes(t *testing.T, size int, tune func(*Config)) *nodes {
 	return c
 }
 
+// newSteadyNodes returns nodes whose first leader stays, also if the machine pauses for some seconds. It suits tests
+// that hold on to a leader, and wait for no election.
+func newSteadyNodes(t *testing.T, size int, tunes ...func(*Config)) *nodes {
+	t.Helper()
+	c := newNodes(t, size, func(config *Config) {
+		for _, tune := range tunes {
+			tune(config)
+		}
+
+		limits := config.tune
+		config.tune = func(rc *raft.Config) {
+			if limits != nil {
+				limits(rc)
+			}
+			steady(rc)
+		}
+	})
+	failOn(t, c.running[name(0)].checkElectionTimer()) // or the first election would wait as long
+	return c
+}
+
 func (c *nodes) open(name string, layer *layer, listener net.Listener, config Config) {
 	c.t.Helper()
 	c.running[name] = c.make(name, layer, listener, config)
@@ -176,11 +197,14 @@ func proposeUntilDecided(ctx context.Context, s *Store, txn core.Txn) (core.Rece
 // agree waits until all nodes have reached the leader's position, and checks that their roots are the same.
 func (c *nodes) agree() core.TreeHead {
 	c.t.Helper()
-	seq, err := c.leader().ReadIndex(c.t.Context())
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	want, err := c.leader().HeadAt(c.t.Context(), seq)
+	var leader *node
+	var seq uint64
+	waittest.For(c.t, "a leader knows what is committed", func() (err error) {
+		leader = c.leader()
+		seq, err = leader.ReadIndex(c.t.Context())
+		return err
+	})
+	want, err := leader.HeadAt(c.t.Context(), seq)
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -16,7 +16,7 @@ import (
 
 // TestRecover permanently loses two of three voters, makes the third a new cluster, and adds a new node to it.
 func TestRecover(t *testing.T) {
-	c := newNodes(t, 3, nil)
+	c := newSteadyNodes(t, 3)
 	var writes []acked
 	for i := range 20 {
 		id := fmt.Sprint(i)

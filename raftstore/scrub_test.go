@@ -148,7 +148,7 @@ func TestDamagedSnapshots(t *testing.T) {
 		t.Fatalf("the snapshot says %+v, and the store %+v", info.Damage, s.Damage())
 	}
 
-	c := newNodes(t, 2, likeOld)
+	c := newSteadyNodes(t, 2, likeOld)
 	_, err := c.leader().Restore(t.Context(), bytes.NewReader(bad), operator)
 	wantCorrupt(t, err, "record 2 ")
 	failOn(t, restoreAccepting(t, c.leader().Store, bad))

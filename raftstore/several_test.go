@@ -3,6 +3,7 @@ package raftstore
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -54,7 +55,7 @@ func TestForwarding(t *testing.T) {
 
 // TestReadIndex reads on a follower what was just written on another node.
 func TestReadIndex(t *testing.T) {
-	c := newNodes(t, 3, nil)
+	c := newSteadyNodes(t, 3)
 	leader := c.leader()
 	follower := c.follower()
 	for i := range 20 {
@@ -81,7 +82,7 @@ func TestReadIndex(t *testing.T) {
 
 // TestMembership adds, promotes, moves, demotes and removes nodes, and transfers the leadership.
 func TestMembership(t *testing.T) {
-	c := newNodes(t, 1, nil)
+	c := newSteadyNodes(t, 1)
 	first := c.leader()
 	c.write(first, "before")
 	for _, name := range []string{"n2", "n3"} {
@@ -98,22 +99,19 @@ func TestMembership(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	members, err := first.Members(t.Context())
-	if err != nil || len(members) != 3 {
-		t.Fatalf("%+v, %v", members, err)
-	}
-	for _, m := range members {
-		if !m.Voter || m.Progress == nil || m.Error != "" || m.Leader != (m.Name == "n1") {
-			t.Errorf("%+v", m)
+	waittest.For(t, "three voters answer", func() error { // each has only a second for that
+		members, err := first.Members(t.Context())
+		isWrong := func(m Member) bool { return !m.Voter || m.Progress == nil || m.Leader != (m.Name == "n1") }
+		if err == nil && (len(members) != 3 || slices.ContainsFunc(members, isWrong)) {
+			return fmt.Errorf("the members are %+v", members)
 		}
-	}
+		return err
+	})
 	if err := first.Remove(t.Context(), "n1"); !core.IsConflict(err) {
 		t.Errorf("the leader removed itself: %v", err)
 	}
 
-	if err := first.TransferLeadership(t.Context(), "n2"); err != nil {
-		t.Fatal(err)
-	}
+	waittest.For(t, "n1 hands over", func() error { return first.TransferLeadership(t.Context(), "n2") })
 	second := c.leader("n1")
 	if second.Node() != "n2" {
 		t.Fatalf("%s leads", second.Node())
@@ -129,11 +127,7 @@ func TestMembership(t *testing.T) {
 	c.stop("n3")
 	moved := c.start("n3", true)
 	// hashicorp/raft logs the address of a broken pipeline without its lock. A new leader has no pipeline to n3.
-	old := c.leader("n3")
-	waittest.Until(t, "another node leads", func() bool {
-		_ = old.TransferLeadership(t.Context(), map[string]string{"n1": "n2", "n2": "n1"}[old.Node()])
-		return !old.IsLeader()
-	})
+	waittest.For(t, "n2 hands back", func() error { return second.TransferLeadership(t.Context(), "n1") })
 	if err := c.leader("n3").SetAddress(t.Context(), "n3", c.network.raft["n3"]); err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 
 // Only a port that refuses connections shows that a leader has ended. One that is silent may be busy.
 func TestOnlyARefusalMeansThatTheLeaderIsGone(t *testing.T) {
-	c := newNodes(t, 3, nil)
+	c := newSteadyNodes(t, 3)
 	c.write(c.leader(), "first")
 	for _, n := range c.running { // from now on no follower forgets its leader
 		patient := n.raft.ReloadableConfig()

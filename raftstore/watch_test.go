@@ -104,7 +104,7 @@ func stopsAsDiverged(t *testing.T, n *node) {
 
 // TestDivergedFollowerStops: one of three nodes has a different record.
 func TestDivergedFollowerStops(t *testing.T) {
-	c := newNodes(t, 3, comparesOften)
+	c := newSteadyNodes(t, 3, comparesOften)
 	c.write(c.leader(), "first")
 	bad := c.follower()
 	waittest.Until(t, "it has caught up", func() bool { return bad.Seq() == 1 })
@@ -160,7 +160,7 @@ func TestDivergedLeaderStops(t *testing.T) {
 
 // TestATieDoesNotWaitForEver: the third voter answers, but never gets the record. The leader's history continues.
 func TestATieDoesNotWaitForEver(t *testing.T) {
-	c := newNodes(t, 3, comparesOften)
+	c := newSteadyNodes(t, 3, comparesOften)
 	c.write(c.leader(), "first")
 	c.agree()
 	leader, bad := c.leader(), c.follower()
