@@ -30,7 +30,7 @@ var programs = map[string]func(){
 	"instar-metrics-good":    func() { serve.Run(&sdktest.NoopMetrics{Name: "good"}) },
 	"instar-compute-exits":   func() { fmt.Fprintln(os.Stderr, "no licence found"); os.Exit(3) },
 	"instar-compute-hangs":   hang,
-	"instar-compute-slow":    func() { <-time.After(1100 * time.Millisecond); serve.Run(named("slow")) },
+	"instar-compute-slow":    serveSlowly,
 	"instar-compute-rubbish": func() { fmt.Println("hello, world"); hang() },
 	"instar-compute-old":     serveOldProtocol,
 	"instar-compute-mute":    func() { serve.Run(mute{named("mute")}) },
@@ -103,6 +103,16 @@ func executable() string {
 		return ""
 	}
 	return path
+}
+
+// serveSlowly needs more than a second for its start. Its first start never ends, because a host that is paused past
+// its limit could otherwise still take the handshake.
+func serveSlowly() {
+	if os.Mkdir(filepath.Join(filepath.Dir(os.Args[0]), "started"), 0o700) == nil {
+		hang()
+	}
+	<-time.After(1100 * time.Millisecond)
+	serve.Run(named("slow"))
 }
 
 // serveOldProtocol speaks an unknown version of the protocol.
