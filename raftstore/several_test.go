@@ -128,13 +128,13 @@ func TestMembership(t *testing.T) {
 	moved := c.start("n3", true)
 	// hashicorp/raft logs the address of a broken pipeline without its lock. A new leader has no pipeline to n3.
 	waittest.For(t, "n2 hands back", func() error { return second.TransferLeadership(t.Context(), "n1") })
-	if err := c.leader("n3").SetAddress(t.Context(), "n3", c.network.raft["n3"]); err != nil {
+	leader := c.leader("n2", "n3")
+	if err := leader.SetAddress(t.Context(), "n3", c.network.raft["n3"]); err != nil {
 		t.Fatal(err)
 	}
-	last := c.write(c.leader("n3"), "moved")
+	last := c.write(leader, "moved")
 	waittest.Until(t, "the moved node follows", func() bool { return moved.Seq() >= last.Seq })
 
-	leader := c.leader()
 	gone := c.follower()
 	if err := leader.Demote(t.Context(), gone.Node()); err != nil {
 		t.Fatal(err)
