@@ -2,6 +2,8 @@ package haproxy_test
 
 import (
 	"bufio"
+	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -11,6 +13,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // upgrading is a WebSocket request. The answer must have the matching key.
@@ -209,4 +212,26 @@ func TestTrustedProxies(t *testing.T) {
 	for _, ask := range idle {
 		ask("after a reload")
 	}
+}
+
+// Browsers and pools open spare connections. One that takes such a connection just as it times out would read a 408 as
+// the answer to its request. After a mere end, it repeats the request.
+func TestOnlyARequestThatHasBegunTimesOut(t *testing.T) {
+	t.Parallel()
+	b := startBalancer(t)
+	web := b.route("web", b.serveConnections(nil))
+	apply(t, b.driver("read_header_timeout", "1s"), web)
+
+	_, silent := connect(t, "127.0.0.1", web.Listen, "")
+	if got, err := io.ReadAll(silent); err != nil || len(got) > 0 {
+		t.Errorf("a connection without a request ended with %q, %v", got, err)
+	}
+
+	waittest.For(t, "half a head gets a 408", func() error { // after a pause of the test, it would come too late
+		_, begun := connect(t, "127.0.0.1", web.Listen, "GET / HTTP/1.1\r\n")
+		if got, err := io.ReadAll(begun); !strings.HasPrefix(string(got), "HTTP/1.1 408 ") {
+			return errors.Join(fmt.Errorf("the answer is %q", got), err)
+		}
+		return nil
+	})
 }

@@ -214,6 +214,8 @@ func (w *writer) writeDefaults() {
 		w.line("    timeout check %dms", milliseconds(s.ConnectTimeout))
 		if mode == "http" {
 			w.line("    timeout http-request %dms", milliseconds(s.HeadTimeout))
+			w.line("    # Without this, an unused connection gets a 408, which a client can take for the answer to a request.")
+			w.line("    option http-ignore-probes")
 			w.line("    timeout http-keep-alive %dms", milliseconds(s.IdleTimeout))
 			w.line("    timeout client %dms", milliseconds(s.IdleTimeout))
 			w.line("    timeout server %dms", milliseconds(s.IdleTimeout))
