@@ -99,19 +99,25 @@ func TestMembership(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	waittest.For(t, "three voters answer", func() error { // each has only a second for that
-		members, err := first.Members(t.Context())
-		isWrong := func(m Member) bool { return !m.Voter || m.Progress == nil || m.Leader != (m.Name == "n1") }
-		if err == nil && (len(members) != 3 || slices.ContainsFunc(members, isWrong)) {
-			return fmt.Errorf("the members are %+v", members)
+	var members []Member
+	waittest.Until(t, "all members answer", func() bool { // each has only a second for that
+		var err error
+		members, err = first.Members(t.Context())
+		if err != nil || len(members) != 3 {
+			t.Fatalf("%+v, %v", members, err)
 		}
-		return err
+		return !slices.ContainsFunc(members, func(m Member) bool { return m.Progress == nil })
 	})
+	for _, m := range members {
+		if !m.Voter || m.Error != "" || m.Leader != (m.Name == "n1") {
+			t.Errorf("%+v", m)
+		}
+	}
 	if err := first.Remove(t.Context(), "n1"); !core.IsConflict(err) {
 		t.Errorf("the leader removed itself: %v", err)
 	}
 
-	waittest.For(t, "n1 hands over", func() error { return first.TransferLeadership(t.Context(), "n2") })
+	handOver(t, first, "n2")
 	second := c.leader("n1")
 	if second.Node() != "n2" {
 		t.Fatalf("%s leads", second.Node())
@@ -127,7 +133,7 @@ func TestMembership(t *testing.T) {
 	c.stop("n3")
 	moved := c.start("n3", true)
 	// hashicorp/raft logs the address of a broken pipeline without its lock. A new leader has no pipeline to n3.
-	waittest.For(t, "n2 hands back", func() error { return second.TransferLeadership(t.Context(), "n1") })
+	handOver(t, second, "n1")
 	leader := c.leader("n2", "n3")
 	if err := leader.SetAddress(t.Context(), "n3", c.network.raft["n3"]); err != nil {
 		t.Fatal(err)
@@ -148,4 +154,16 @@ func TestMembership(t *testing.T) {
 		t.Errorf("a stranger was demoted: %v", err)
 	}
 	c.agree()
+}
+
+// handOver transfers the leadership. It asks again only if the successor was unavailable, as after a pause.
+func handOver(t *testing.T, from *node, to string) {
+	t.Helper()
+	waittest.For(t, from.Node()+" hands over to "+to, func() error {
+		err := from.TransferLeadership(t.Context(), to)
+		if err != nil && core.CodeOf(err) != core.CodeUnavailable {
+			t.Fatal(err)
+		}
+		return err
+	})
 }
