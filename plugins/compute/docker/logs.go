@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
 
 	"github.com/instarhq/instar/sdk"
@@ -32,8 +33,8 @@ func (t *target) Logs(ctx context.Context, id string, opts sdk.LogOptions, line 
 			return r.refused
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case sdk.CodeOf(err) == sdk.CodeNotFound, sdk.CodeOf(err) == sdk.CodeConflict:
-			return nil // the instance was destroyed, or is being destroyed
+		case r.isRemoved(ctx, err):
+			return nil
 		case err != nil && (!opts.Follow || sdk.CodeOf(err) != sdk.CodeUnavailable):
 			return err
 		case err == nil && !opts.Follow:
@@ -62,6 +63,20 @@ type logReader struct {
 	passed  passedLines
 	ending  bool  // the container has ended, and the rest is being read
 	refused error // the error of line
+}
+
+// isRemoved reports whether reading has failed because the container was removed, or is being removed.
+func (r *logReader) isRemoved(ctx context.Context, failure error) bool {
+	code := sdk.CodeOf(failure)
+	if code != sdk.CodeInternal {
+		return code == sdk.CodeNotFound || code == sdk.CodeConflict
+	}
+	// If the removal begins while the engine opens the log, it reports only that the file is missing.
+	c, err := r.t.inspect(ctx, r.container)
+	if err != nil {
+		return sdk.CodeOf(err) == sdk.CodeNotFound
+	}
+	return c.State.Status == container.StateRemoving || c.State.Status == container.StateDead
 }
 
 // over reports whether the output is complete. A stream ends when the container ends, but also when the engine does.

@@ -1,10 +1,14 @@
 package docker_test
 
 import (
+	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/moby/moby/api/types/container"
 
 	"github.com/instarhq/instar/sdk"
 )
@@ -56,4 +60,41 @@ func TestLogsThatCannotBeRead(t *testing.T) {
 	r.create(spec)
 	err := r.driver.Logs(t.Context(), spec.ID, sdk.LogOptions{}, func(sdk.LogLine) error { return nil })
 	wantCode(t, err, sdk.CodeUnsupported)
+}
+
+// The engine deletes the log file before it forgets a container. A request that arrives in between gets a 500.
+func TestLogsEndWithTheirContainer(t *testing.T) {
+	t.Parallel()
+	needEngine(t)
+	var status atomic.Pointer[container.ContainerState] // what the engine says after the failure
+	var hasFailed atomic.Bool
+	r := newRig(t, standIn(t, engine, func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+			switch {
+			case strings.HasSuffix(req.URL.Path, "/logs"):
+				hasFailed.Store(true)
+				http.Error(w, "open json.log: no such file or directory", http.StatusInternalServerError)
+			case hasFailed.Load() && *status.Load() == "" && strings.HasSuffix(req.URL.Path, "/json"):
+				http.Error(w, "No such container", http.StatusNotFound)
+			default:
+				speaking(12, 41, 41)(next).ServeHTTP(w, req)
+			}
+		})
+	}, func(_ string, answer object) {
+		if state, ok := answer["State"].(object); ok && hasFailed.Load() {
+			state["Status"] = *status.Load()
+		}
+	}), "")
+	spec := r.spec(waits)
+	r.create(spec)
+	for after, wantError := range map[container.ContainerState]bool{
+		container.StateRunning: true, container.StateExited: true,
+		container.StateRemoving: false, container.StateDead: false, "": false,
+	} {
+		status.Store(&after)
+		err := r.driver.Logs(t.Context(), spec.ID, sdk.LogOptions{Follow: true}, func(sdk.LogLine) error { return nil })
+		if !hasFailed.Swap(false) || (err != nil) != wantError {
+			t.Errorf("the container is %q, and Logs returns %v; want an error: %t", after, err, wantError)
+		}
+	}
 }
