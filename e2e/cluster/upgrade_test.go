@@ -29,6 +29,7 @@ import (
 // releasedPrograms are the programs of the release that the tests run.
 var releasedPrograms = []string{
 	"instard", "instar", "instar-compute-process", "instar-traffic-proxy", "instar-traffic-relay",
+	"instar-traffic-haproxy",
 }
 
 // buildingRelease lets one test build, and the others wait: Go does not share the work of builds that run at once.
@@ -125,16 +126,22 @@ func newSite(t *testing.T, bin string) *site {
 // bin returns the directory with the binaries of machine i.
 func (s *site) bin(i int) string { return filepath.Join(s.dir, fmt.Sprint("bin", i)) }
 
-// install replaces the binaries of a machine, like a package.
+// install replaces the binaries of a machine.
 func (s *site) install(i int, from string) {
 	s.Helper()
-	harness.FailOn(s.T, os.MkdirAll(s.bin(i), 0o755))
+	installPrograms(s.T, from, s.bin(i))
+}
+
+// installPrograms replaces the programs in the folder bin, like a package. Both folders are on one file system.
+func installPrograms(t *testing.T, from, bin string) {
+	t.Helper()
+	harness.FailOn(t, os.MkdirAll(bin, 0o755))
 	programs, err := os.ReadDir(from)
-	harness.FailOn(s.T, err)
+	harness.FailOn(t, err)
 	for _, program := range programs {
-		fresh := filepath.Join(s.bin(i), ".new")
-		harness.FailOn(s.T, os.Link(filepath.Join(from, program.Name()), fresh))
-		harness.FailOn(s.T, os.Rename(fresh, filepath.Join(s.bin(i), program.Name())))
+		fresh := filepath.Join(bin, ".new")
+		harness.FailOn(t, os.Link(filepath.Join(from, program.Name()), fresh))
+		harness.FailOn(t, os.Rename(fresh, filepath.Join(bin, program.Name())))
 	}
 }
 
