@@ -10,15 +10,19 @@ import (
 	"github.com/instarhq/instar/sdk/sdktest"
 )
 
+// pastTheFault lets a check last for seconds after the timer of a wrong driver has run out. If both fell into one pause
+// of a busy machine, the check could end first, and pass.
+const pastTheFault = 6 * time.Second
+
 // endurances has Harness.Endurance for the checks and faults that need one.
 var endurances = map[string]time.Duration{
 	"destroy/no-grace": 10 * time.Second, "terminal/grace": 10 * time.Second, "terminal/unattended": 10 * time.Second,
 	"hold/default-timeout": 10 * time.Second,
 
-	"has a longest grace period": 2 * time.Second, "kills at a repeated Destroy": 2 * time.Second,
-	"kills when Destroy is cancelled": 2 * time.Second,
+	"has a longest grace period": pastTheFault, "kills at a repeated Destroy": pastTheFault,
+	"kills when Destroy is cancelled": pastTheFault,
 
-	"has a longest drain": time.Second, "keeps the deadline of an endpoint that is back": time.Second,
+	"has a longest drain": pastTheFault, "keeps the deadline of an endpoint that is back": pastTheFault,
 }
 
 // enduranceOf returns 0 for the subtests of a whole suite, whose names are longer.
