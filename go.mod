@@ -38,7 +38,7 @@ require (
 	github.com/hashicorp/terraform-exec v0.26.0
 	github.com/hashicorp/terraform-plugin-framework v1.19.0
 	github.com/hiddeco/sshsig v0.6.0
-	github.com/instarhq/instar/sdk v0.0.0-20270109202244-b7910497cffb
+	github.com/instarhq/instar/sdk v0.0.0-20270110102642-98200ddfb8f1
 	github.com/johannesboyne/gofakes3 v1.4.0
 	github.com/klauspost/compress v1.21.1
 	github.com/lib/pq v1.12.3

@@ -11,7 +11,7 @@ require (
 	github.com/aws/aws-sdk-go-v2/service/s3 v1.119.10
 	github.com/aws/aws-sdk-go-v2/service/sts v1.57.10
 	github.com/aws/smithy-go v1.35.1
-	github.com/instarhq/instar/sdk v0.0.0-20270109202244-b7910497cffb
+	github.com/instarhq/instar/sdk v0.0.0-20270110102642-98200ddfb8f1
 	github.com/zclconf/go-cty v1.20.1
 )
 

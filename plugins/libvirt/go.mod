@@ -7,7 +7,7 @@ require (
 	github.com/digitalocean/go-libvirt v0.0.0-20261013170128-efbbdf578ac8
 	github.com/diskfs/go-diskfs v1.9.6
 	github.com/dustin/go-humanize v1.1.0
-	github.com/instarhq/instar/sdk v0.0.0-20270109202244-b7910497cffb
+	github.com/instarhq/instar/sdk v0.0.0-20270110102642-98200ddfb8f1
 	github.com/klauspost/compress v1.21.1
 	github.com/moby/go-archive v0.3.3
 	github.com/moby/sys/signal v0.7.1

@@ -5,7 +5,7 @@ go 1.27.5
 require (
 	github.com/dustin/go-humanize v1.1.0
 	github.com/hashicorp/go-hclog v1.6.3
-	github.com/instarhq/instar/sdk v0.0.0-20270109202244-b7910497cffb
+	github.com/instarhq/instar/sdk v0.0.0-20270110102642-98200ddfb8f1
 	github.com/oklog/ulid/v2 v2.1.2
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.75.0

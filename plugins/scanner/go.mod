@@ -8,7 +8,7 @@ require (
 	github.com/anchore/syft v1.58.0
 	github.com/glebarez/sqlite v1.11.0
 	github.com/google/go-containerregistry v0.22.1
-	github.com/instarhq/instar/sdk v0.0.0-20270109202244-b7910497cffb
+	github.com/instarhq/instar/sdk v0.0.0-20270110102642-98200ddfb8f1
 	github.com/klauspost/compress v1.21.1
 	github.com/mholt/archives v0.1.5
 	github.com/openvex/go-vex v0.2.10
