@@ -21,6 +21,10 @@ import (
 // exampleREADME is the page that this test follows.
 const exampleREADME = "examples/docker-haproxy/README.md"
 
+// goodCount has the two wordings that the page's count may have: no request has failed, but a few may still be open.
+var goodCount = regexp.MustCompile(
+	`revision 2 (answered \d+ requests, and none failed|served [1-9]\d* of \d+ requests \([1-9] still waiting\))\n`)
+
 // TestDockerHAProxyExample runs the commands of the example's README on a machine with Docker, HAProxy and the result
 // of make build. Clients send requests during the second rollout.
 func TestDockerHAProxyExample(t *testing.T) {
@@ -40,7 +44,9 @@ func TestDockerHAProxyExample(t *testing.T) {
 	})
 	harness.FailOn(t, err)
 	t.Cleanup(func() { customers.Stop() })
-	m.do(commands[4])
+	if out := m.do(commands[4]); !goodCount.MatchString(out) {
+		t.Errorf("the rollout does not report that revision 2 has served its customers:\n%s", out)
+	}
 	for _, s := range harness.StepsOf(t, exampleREADME, "What has happened") {
 		m.do(s)
 	}
@@ -126,24 +132,22 @@ func checkout(t *testing.T) string {
 	return root
 }
 
-// openRequests is the other count that the page allows: requests were served, and none has failed, but a few are open.
-var openRequests = regexp.MustCompile(`served [1-9]\d* of \d+ requests \([1-9] still waiting\)`)
-
-// do runs a command and compares its output with the page.
-func (m *machine) do(s harness.Step) {
+// do runs a command, and returns its output after comparing it with the page.
+func (m *machine) do(s harness.Step) string {
 	m.Helper()
 	if strings.HasPrefix(s.Command, "build/bin/instard -config") {
 		await(m.Shell, s, exec.Command("nsenter", "--target", m.pid, "--net", "--mount", "bash",
 			"-c", "cd /run/checkout && exec "+s.Command))
-		return
+		return ""
 	}
 	status, out := m.Type(s.Command)
 	if status != "0" {
 		m.Fatalf("$ %s\nexit status %s\n%s", s.Command, status, out)
 	}
-	if !s.Pattern().MatchString(openRequests.ReplaceAllString(out, "answered the other requests")) {
+	if !s.Pattern().MatchString(out) {
 		m.Errorf("$ %s\nprinted\n%s\nthe page promises\n%s", s.Command, out, strings.Join(s.Output, "\n"))
 	}
+	return out
 }
 
 // judge compares the responses with the log.
